@@ -83,7 +83,7 @@ impl Worker {
             if given.contains_key(key) {
                 continue;
             }
-            if self.draw() % 5 == 0 {
+            if self.draw().is_multiple_of(5) {
                 self.deaths.fetch_add(1, Ordering::Relaxed);
                 return;
             }

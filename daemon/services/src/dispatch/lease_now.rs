@@ -71,7 +71,7 @@ impl Dispatch {
                 ready.gave(ask, jobs);
             }
         }
-        if gathered.leased.len() == 0 {
+        if gathered.leased.is_empty() {
             for partition in self.stocked(&shares, &lease, skip).await? {
                 let ask = Ask { partition, jobs: gathered.left, floor: 0 };
                 gathered.ask(self, &shares, &lease, ask).await;
@@ -81,7 +81,7 @@ impl Dispatch {
             }
         }
         match gathered.failed {
-            Some(refusal) if gathered.leased.len() == 0 => Err(refusal),
+            Some(refusal) if gathered.leased.is_empty() => Err(refusal),
             _ => Ok(gathered.leased),
         }
     }

@@ -92,7 +92,7 @@ mod tests {
         world.tick(30_000);
         assert_eq!(world.lease(1), [seq]);
         let late = Journal { seq, token, lease_ms: None, entries: vec![gave("a", "1")] };
-        assert_eq!(world.run_item(Command::Journal(vec![late])).map_err(|code| code), Err(Code::LeaseLost));
+        assert_eq!(world.run_item(Command::Journal(vec![late])), Err(Code::LeaseLost));
         assert!(keys(&world, seq).is_empty());
     }
 
