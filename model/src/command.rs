@@ -30,6 +30,9 @@ use crate::template::{Expected, PutTemplate};
 use crate::webhook::{PutWebhook, Subscription};
 use crate::workflow::{NewTask, NewWorkflow, TaskRef};
 
+/// Rules 4: as [`NewJob::unique_for_ms`], the key holds until its job is removed.
+pub const UNIQUE_WHILE_KEPT: u64 = u64::MAX;
+
 /// The payload of one Raft log entry: whatever commands arrived while the last one was on its way.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
@@ -273,6 +276,10 @@ pub enum Command {
     Tell(run::Tell),
     /// Rules 4: puts a dead or cancelled run back, without what is in its journal from an entry on.
     RetryFrom(run::Retry),
+    /// Rules 4: starts a workflow as a child of a run.
+    SpawnWorkflow(Box<run::SpawnWorkflow>),
+    /// Rules 4, meta: gives the cluster the secret that signs its links, unless it has one.
+    SetLinkSecret(run::LinkSecret),
 }
 
 /// Leases of a queue whose limits hold at its home, for jobs that are in another partition.
@@ -344,7 +351,7 @@ pub struct NewJob {
     pub max_attempts: Option<u32>,
     /// See [`crate::job::Job::unique_key`].
     pub unique_key: Option<String>,
-    /// How long the unique key holds; until the job is final if absent.
+    /// How long the unique key holds, or [`UNIQUE_WHILE_KEPT`]; until the job is final if absent.
     pub unique_for_ms: Option<u64>,
     /// See [`crate::job::Job::order_key`].
     pub order_key: Option<String>,
@@ -602,6 +609,7 @@ mod tests {
             (62, Command::Journal(Vec::new())),
             (63, Command::Park(Vec::new())),
             (66, Command::RetryFrom(run::Retry { seq: 0, from: String::new() })),
+            (68, Command::SetLinkSecret(run::LinkSecret([0; 32]))),
         ];
         for (number, command) in numbered {
             let bytes = Envelope::plain(command.clone()).encode();

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::command::Command;
+use crate::command::{Command, NewJob, UNIQUE_WHILE_KEPT};
 use crate::id::Name;
 use crate::row;
 use crate::rules;
@@ -45,13 +45,15 @@ const ENVELOPE_RULES: u8 = 3;
 impl Command {
     /// The rules that its content needs, beside those of its number.
     fn needs(&self) -> u32 {
+        let is_kept = |job: &NewJob| job.unique_for_ms == Some(UNIQUE_WHILE_KEPT);
         let (needs, rules) = match self {
+            Self::Enqueue(jobs) => (jobs.iter().any(is_kept), rules::RUNS),
             Self::StartWorkflow(new) => (new.plan.has_marked(), rules::CHECKED_EXPRESSIONS),
             Self::AddTasks(add) => (add.tasks.iter().any(NewTask::has_marked), rules::CHECKED_EXPRESSIONS),
-            Self::PutSchedule(new) => {
-                let is_marked = matches!(&new.target, Target::Workflow(new) if new.plan.has_marked());
-                (is_marked, rules::CHECKED_EXPRESSIONS)
-            }
+            Self::PutSchedule(new) => match &new.target {
+                Target::Job(job) => (is_kept(job), rules::RUNS),
+                Target::Workflow(new) => (new.plan.has_marked(), rules::CHECKED_EXPRESSIONS),
+            },
             Self::PutWebhook(put) => (put.secret.each().len() > 1, rules::TWO_SECRETS),
             _ => (false, rules::OLDEST),
         };

@@ -9,7 +9,7 @@
 //! | 1 | what commit f5e4d7a does |
 //! | 2 | schedules tick when the leader says, see [`crate::schedule`]; a whole group can be paused |
 //! | 3 | expressions compare what has an order and keep whole numbers; inputs that are none; lost leases and retries leave progress; webhooks may have two secrets, and try for three days |
-//! | 4 | runs, see [`crate::run`] |
+//! | 4 | runs, see [`crate::run`]; unique keys that hold while their jobs are kept |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -41,14 +41,14 @@ pub(crate) const KEPT_PROGRESS: u32 = 3;
 pub(crate) const TWO_SECRETS: u32 = 3;
 
 /// From these rules on there are runs.
-pub(crate) const RUNS: u32 = 4;
+pub const RUNS: u32 = 4;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;
 /// The last command of rules 2.
 const SET_TIMETABLES: u32 = 61;
 /// The last command of rules 4.
-const RETRY_FROM: u32 = 66;
+const SET_LINK_SECRET: u32 = 68;
 
 /// The rules of one group, as they are kept there; none: the first ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,7 +106,7 @@ pub(crate) fn of_command(number: u32) -> Option<u32> {
     match number {
         0..=RAISE => Some(OLDEST),
         number if number <= SET_TIMETABLES => Some(TIMETABLES),
-        number if number <= RETRY_FROM => Some(RUNS),
+        number if number <= SET_LINK_SECRET => Some(RUNS),
         _ => None,
     }
 }

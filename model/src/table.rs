@@ -105,6 +105,8 @@
 //! | b6 PARENT | seq | [`Parent`](crate::run::Parent) | until the child is over |
 //! | b7 QUESTION | half of h16(project) time seq wait(u32) | h16(key) | as its wait |
 //! | b8 RUNS | - | `u64` rows of RUN | for ever |
+//! | b9 WORKFLOW_PARENT | the workflow's seq | [`Parent`](crate::run::Parent) | until the workflow is over |
+//! | ba LINK_SECRET | - | [`LinkSecret`](crate::run::LinkSecret) | meta group; for ever, from the first link on |
 //! | 30 DUE | time 0a seq | - | the first end of what a parked run waits for |
 //! | 30 DUE | time 0b seq | - | while a cancelled run has children to be cancelled |
 //! | 06 RESTORED | - | [`Restored`] | from when the group is filled from a backup |
@@ -274,6 +276,8 @@ pub mod tag {
     pub const PARENT: u8 = 0xb6;
     pub const QUESTION: u8 = 0xb7;
     pub const RUNS: u8 = 0xb8;
+    pub const WORKFLOW_PARENT: u8 = 0xb9;
+    pub const LINK_SECRET: u8 = 0xba;
 }
 
 /// Kinds of due rows.

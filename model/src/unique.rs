@@ -1,4 +1,4 @@
-//! Unique keys: one job per project, queue and key, until it is final or its window is over.
+//! Unique keys: one job per project, queue and key, until it is final, its window is over, or it is removed.
 
 use crate::Time;
 use crate::command::NewJob;
@@ -7,6 +7,9 @@ use crate::reply::Enqueued;
 use crate::row::{self, Unique};
 use crate::state::State;
 use crate::table::{self, H16, tag};
+
+/// The end of a window that is open until its job is removed. Nothing is due then.
+pub(crate) const UNTIL_REMOVED: Time = Time::MAX;
 
 impl State<'_> {
     /// The job that holds the new one's unique key, as the answer to a second enqueue.
@@ -27,7 +30,7 @@ impl State<'_> {
             self.txn.delete(&table::due_unique(until, queue, &hash));
         }
         self.put(key, &Unique { seq: job.seq, until, ended: None });
-        if let Some(until) = until {
+        if let Some(until) = until.filter(|until| *until != UNTIL_REMOVED) {
             self.mark(table::due_unique(until, queue, &hash));
         }
     }
@@ -64,7 +67,7 @@ impl State<'_> {
         let key = table::by_key(tag::UNIQUE, queue, &hash);
         let Some(unique) = self.read::<Unique>(&key).filter(|unique| unique.seq == job.seq) else { return };
         match unique.until {
-            Some(until) if job.state.is_final() && until > self.now() => {
+            Some(until) if job.state.is_final() && until > self.now() && until != UNTIL_REMOVED => {
                 self.put(key, &Unique { ended: Some(job.state), ..unique });
             }
             until => {

@@ -37,6 +37,11 @@ pub(crate) fn one(job: proto::NewJob, at: At, trust: Trust) -> Result<command::N
     if let Some(attempts) = max_attempts {
         at.within("max_attempts", attempts, 1, limits::ATTEMPTS_MAX.into())?;
     }
+    let unique_for_ms = match (job.unique_while_kept, job.unique_for_ms) {
+        (false, ms) => ms.map(|ms| horizon("unique_for_ms", ms)).transpose()?,
+        (true, None) if job.unique_key.is_some() => Some(command::UNIQUE_WHILE_KEPT),
+        (true, _) => return Err(at.invalid("unique_while_kept", "goes with a unique_key, and not with unique_for_ms")),
+    };
     Ok(command::NewJob {
         queue: at.name("queue", &job.queue)?,
         project: project(at, &job.project_id)?,
@@ -60,7 +65,7 @@ pub(crate) fn one(job: proto::NewJob, at: At, trust: Trust) -> Result<command::N
         },
         max_attempts: job.max_attempts,
         unique_key: at.key("unique_key", job.unique_key)?,
-        unique_for_ms: job.unique_for_ms.map(|ms| horizon("unique_for_ms", ms)).transpose()?,
+        unique_for_ms,
         order_key: at.key("order_key", job.order_key)?,
         concurrency_key: at.key("concurrency_key", job.concurrency_key)?,
         fairness_key: at.key("fairness_key", job.fairness_key)?,

@@ -34,6 +34,8 @@ pub struct LeaseCall {
     pub capacity: Option<u32>,
     /// Its weight.
     pub weight: Option<u32>,
+    /// Queues that it takes jobs of too, each once.
+    pub other_queues: Vec<Name>,
 }
 
 /// A worker at the start of its stream.
@@ -60,6 +62,22 @@ pub struct Worker {
 /// One item of an ack, nack or extend: the job's id, and the item for the partition of it.
 pub type Item<T> = Result<(JobId, T), Refusal>;
 
+/// The queues of a lease call beside its first one.
+pub(crate) fn other_queues(first: &Name, names: &[String]) -> Result<Vec<Name>, Refusal> {
+    const OTHER_QUEUES_MAX: usize = 100;
+    if names.len() > OTHER_QUEUES_MAX {
+        return Err(invalid(format!("other_queues: at most {OTHER_QUEUES_MAX}, these are {}", names.len())));
+    }
+    let mut queues = Vec::new();
+    for (index, name) in names.iter().enumerate() {
+        let name = queue(&format!("other_queues[{index}]"), name)?;
+        if name != *first && !queues.contains(&name) {
+            queues.push(name);
+        }
+    }
+    Ok(queues)
+}
+
 /// A lease call.
 pub fn lease(request: proto::LeaseRequest) -> Result<LeaseCall, Refusal> {
     lease_of(request, Trust::Unseen)
@@ -72,6 +90,7 @@ pub(crate) fn lease_of(request: proto::LeaseRequest, trust: Trust) -> Result<Lea
     let worker = if request.worker_id.is_empty() { ANONYMOUS } else { &request.worker_id };
     Ok(LeaseCall {
         acks: acks_of(request.acks, trust)?,
+        other_queues: Vec::new(),
         lease: command::Lease {
             queue: queue("queue", &request.queue)?,
             worker: at.name("worker_id", worker)?,

@@ -114,7 +114,7 @@ pub fn signal(request: proto::SignalRunRequest) -> Result<(JobId, Tell), Refusal
         return Err(Refusal::new(Code::PayloadTooLarge, detail));
     }
     At::Root.json("payload", &payload)?;
-    Ok((id, Tell { seq: id.seq, name: request.name, payload }))
+    Ok((id, Tell { seq: id.seq, name: request.name, payload, wait: None }))
 }
 
 impl From<Entry> for proto::JournalEntry {

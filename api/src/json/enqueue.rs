@@ -45,6 +45,9 @@ pub struct EnqueueBody {
     pub unique_key: Option<String>,
     /// How long the unique key holds; until the job is final if absent. Without a unique key it means nothing.
     pub unique_for_ms: Option<u64>,
+    /// The unique key holds for as long as the job is kept, also after its end. Not together with `unique_for_ms`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unique_while_kept: Option<bool>,
     /// Jobs of one order key run one after the other.
     pub order_key: Option<String>,
     /// At most `concurrency_per_key` jobs of one key run at once.
@@ -117,6 +120,7 @@ impl EnqueueBody {
             max_attempts: self.max_attempts.map(small),
             unique_key: self.unique_key,
             unique_for_ms: self.unique_for_ms,
+            unique_while_kept: self.unique_while_kept.unwrap_or_default(),
             order_key: self.order_key,
             concurrency_key: self.concurrency_key,
             fairness_key: self.fairness_key,
@@ -154,6 +158,7 @@ impl From<proto::NewJob> for EnqueueBody {
             max_attempts: job.max_attempts.map(u64::from),
             unique_key: job.unique_key,
             unique_for_ms: job.unique_for_ms,
+            unique_while_kept: job.unique_while_kept.then_some(true),
             order_key: job.order_key,
             concurrency_key: job.concurrency_key,
             fairness_key: job.fairness_key,

@@ -62,20 +62,20 @@ impl ReadQuery {
     }
 }
 
-/// The query of `GET /api/v1/jobs/{id}`.
+/// The query of `GET /api/v1/jobs/{id}` and `GET /api/v1/workflows/{id}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields, default)]
 #[into_params(parameter_in = Query)]
-pub struct JobQuery {
+pub struct WaitQuery {
     /// `linearizable` or `stale`.
     pub consistency: Option<String>,
     /// How old a stale answer may be.
     pub max_staleness_ms: Option<u64>,
-    /// The answer waits so long for the end of the job; 0 if absent. X-Timeout-Ms below it ends the wait early.
+    /// The answer waits so long for the end; 0 if absent. The wait ends early where the call's time would be over.
     pub wait_ms: Option<u64>,
 }
 
-impl JobQuery {
+impl WaitQuery {
     /// How fresh the read must be, and how long it waits.
     pub fn into_message(self) -> Result<(Option<proto::Read>, u64), Refusal> {
         let wait_ms = At::Root.within("wait_ms", self.wait_ms.unwrap_or(0), 0, WAIT_MS_MAX)?;

@@ -36,6 +36,9 @@ pub struct LeaseBody {
     pub weight: Option<u64>,
     /// Leases that it ends with success before it takes new ones, as an ack does; up to 1,000.
     pub acks: Vec<AckItem>,
+    /// Up to 100 more queues that it takes jobs of. Of jobs that are ready, those of earlier queues come first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub other_queues: Vec<String>,
 }
 
 impl LeaseBody {
@@ -54,7 +57,8 @@ impl LeaseBody {
             weight: self.weight.map(small),
             acks: acks(self.acks)?,
         };
-        leases::lease_of(request, Trust::Parsed)
+        let call = leases::lease_of(request, Trust::Parsed)?;
+        Ok(LeaseCall { other_queues: leases::other_queues(&call.lease.queue, &self.other_queues)?, ..call })
     }
 
     /// The job ids of the acks, in order, as they were written.

@@ -6,6 +6,7 @@
 
 mod artifacts;
 mod backup;
+mod children;
 mod cluster;
 mod enqueue;
 mod events;
@@ -15,6 +16,7 @@ mod leases;
 mod lifecycle;
 mod objects;
 mod page;
+mod questions;
 mod queues;
 mod quotas;
 mod raw;
@@ -30,13 +32,14 @@ mod workflows;
 
 pub use artifacts::{ArtifactAnswer, ArtifactListAnswer, ArtifactQuery, ArtifactSummary, ListArtifactsQuery};
 pub use backup::{BackupQuery, MissingArtifact, MissingArtifacts, RestoreAnswer, RestoreQuery};
+pub use children::{ChildAnswer, ChildBody, ChildWorkflowBody, ChildrenAnswer, ChildrenBody};
 pub use cluster::{
     AddMemberBody, ClusterAnswer, ClusterQuery, ClusterStateAnswer, DigestAnswer, DigestQuery, Group, GroupDigest,
     Member, NodeAnswer, NodeVersion, PartitionAnswer, ReplicaDigest, TransferAnswer, TransferBody, UpgradeAnswer,
 };
 pub use enqueue::{EnqueueAnswer, EnqueueBody, EnqueuedAnswer, EtaAnswer};
 pub use events::{EventsQuery, JobEventAnswer, event_text};
-pub use jobs::{JobAnswer, JobListAnswer, JobQuery, JobStateAnswer, ListJobsQuery, ReadQuery, State, WhyAnswer};
+pub use jobs::{JobAnswer, JobListAnswer, JobStateAnswer, ListJobsQuery, ReadQuery, State, WaitQuery, WhyAnswer};
 pub use keys::{
     AuditAnswer, AuditEntryAnswer, AuditQuery, KeyAnswer, KeyBody, KeyListAnswer, ListKeysQuery, MadeKeyAnswer,
 };
@@ -47,6 +50,7 @@ pub use leases::{
 pub use lifecycle::{LifecycleAnswer, LifecycleBody, RuleAnswer, RuleBody};
 pub(crate) use objects::Objects;
 pub use page::PageQuery;
+pub use questions::{LinkAnswer, LinkBody, ListQuestionsQuery, QuestionAnswer, QuestionListAnswer};
 pub use queues::{
     BackoffBody, FairnessBody, JitterBody, ListQueuesQuery, PurgeAnswer, QueueAnswer, QueueConfigBody, QueueListAnswer,
     QueueSwitchesAnswer, RateLimitBody, RedriveAnswer,
@@ -54,9 +58,8 @@ pub use queues::{
 pub use quotas::{QuotaAnswer, QuotaBody, QuotaListAnswer};
 pub use raw::RawJson;
 pub use runs::{
-    ChildAnswer, ChildBody, ChildrenAnswer, ChildrenBody, EntryAnswer, JournalAnswer, JournalBody, JournalItem,
-    JournalQuery, KeptValue, ListQuestionsQuery, NewEntry, ParkBody, ParkItem, QuestionAnswer, QuestionBody,
-    QuestionListAnswer, RetryBody, RunAnswer, RunsAnswer, WaitBody,
+    EntryAnswer, JournalAnswer, JournalBody, JournalItem, JournalQuery, KeptValue, NewEntry, ParkBody, ParkItem,
+    QuestionBody, RetryBody, RunAnswer, RunsAnswer, WaitBody,
 };
 pub use scaling::{
     BehaviourBody, BlockBody, ForecastAnswer, ForecastPointAnswer, ObjectiveBody, ScalingAnswer, ScalingBody,

@@ -1,13 +1,10 @@
-//! Journals, waits, children and questions of runs.
+//! Journals and waits of runs.
 
-use bravo_model::JobId;
-use bravo_model::run::{Journal, Park, Spawn};
+use bravo_model::run::{Journal, Park};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::EnqueueBody;
-use super::jobs::State;
 use super::raw::{self, RawJson};
 use crate::convert::leases::Item;
 use crate::convert::{At, Trust, runs};
@@ -335,164 +332,10 @@ pub struct JournalQuery {
     pub after: Option<u32>,
 }
 
-/// Makes children of a run: all of them or none.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ChildrenBody {
-    /// The run's lease.
-    pub lease_token: u64,
-    /// 1 to 1,000.
-    pub jobs: Vec<ChildBody>,
-}
-
-/// A child of a run.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct ChildBody {
-    /// The entry that its end leaves in the run's journal. The same key is the same child.
-    pub key: String,
-    /// It goes on when the run is cancelled.
-    #[serde(default)]
-    pub detached: bool,
-    /// What is to be done: a job of the run's project, without unique, order and concurrency key.
-    pub job: EnqueueBody,
-}
-
-impl ChildrenBody {
-    /// The children, checked, with the run that they are of.
-    pub fn into_model(self, id: JobId) -> Result<Spawn, Refusal> {
-        let child = |(index, child): (usize, ChildBody)| {
-            let job = Some(child.job.into_message(At::Item("jobs", index))?);
-            Ok(proto::NewChild { key: child.key, detached: child.detached, job })
-        };
-        let jobs = self.jobs.into_iter().enumerate().map(child).collect::<Result<_, Refusal>>()?;
-        let request = proto::SpawnRequest { id: id.to_string(), lease_token: self.lease_token, jobs };
-        Ok(runs::spawn_of(request, Trust::Parsed)?.1)
-    }
-
-    /// The children's keys, in order.
-    pub fn keys(&self) -> Vec<String> {
-        self.jobs.iter().map(|child| child.key.clone()).collect()
-    }
-}
-
-/// One per child, in order.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct ChildrenAnswer {
-    /// The children.
-    pub jobs: Vec<ChildAnswer>,
-}
-
-/// A child of a run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct ChildAnswer {
-    /// Its key.
-    pub key: String,
-    /// The job.
-    pub id: String,
-    /// Where it stands.
-    pub state: State,
-    /// It was there already.
-    pub duplicate: bool,
-}
-
-impl ChildrenAnswer {
-    /// Puts the keys to the children.
-    pub fn new(keys: Vec<String>, response: proto::SpawnResponse) -> Self {
-        let child = |(key, job): (String, proto::EnqueuedJob)| ChildAnswer {
-            key,
-            id: job.id,
-            state: State::of(job.state),
-            duplicate: job.duplicate,
-        };
-        Self { jobs: keys.into_iter().zip(response.jobs).map(child).collect() }
-    }
-}
-
 /// Where a run begins anew; nothing: it goes on with the journal that it has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RetryBody {
     /// The key of the first entry that is forgotten; all later ones go with it.
     pub from: Option<String>,
-}
-
-/// The query of `GET /api/v1/questions`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields, default)]
-#[into_params(parameter_in = Query)]
-pub struct ListQuestionsQuery {
-    /// Of this project only.
-    pub project_id: Option<String>,
-    /// 1 to 1,000; 100 if absent.
-    #[param(minimum = 1, maximum = 1000)]
-    pub limit: Option<u32>,
-    /// From the last page.
-    pub cursor: Option<String>,
-}
-
-impl ListQuestionsQuery {
-    /// The list that is asked for.
-    pub fn into_message(self) -> proto::ListQuestionsRequest {
-        proto::ListQuestionsRequest {
-            project_id: self.project_id.unwrap_or_default(),
-            limit: self.limit,
-            cursor: self.cursor.unwrap_or_default(),
-        }
-    }
-}
-
-/// A page of questions that nobody has answered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct QuestionListAnswer {
-    /// The questions, those of each project from the oldest on.
-    pub questions: Vec<QuestionAnswer>,
-    /// Where the next page starts; null: this was the last.
-    pub next_cursor: Option<String>,
-}
-
-/// A question that nobody has answered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct QuestionAnswer {
-    /// The run that asks.
-    pub job_id: String,
-    /// The signal that answers it.
-    pub name: String,
-    /// In a line.
-    pub title: String,
-    /// What the answer depends on.
-    pub data: Option<RawJson>,
-    /// What the answer must be: a JSON schema.
-    pub schema: Option<RawJson>,
-    /// Since when.
-    pub asked_at: Timestamp,
-    /// Until when, if not for ever.
-    pub until: Option<Timestamp>,
-    /// The run's queue.
-    pub queue: String,
-    /// The run's project.
-    pub project_id: String,
-}
-
-impl From<proto::ListQuestionsResponse> for QuestionListAnswer {
-    fn from(page: proto::ListQuestionsResponse) -> Self {
-        let question = |open: proto::OpenQuestion| {
-            let proto::Question { title, data, schema } = open.question.unwrap_or_default();
-            QuestionAnswer {
-                job_id: open.job_id,
-                name: open.name,
-                title,
-                data: RawJson::some(data),
-                schema: RawJson::some(schema),
-                asked_at: Timestamp(open.asked_at_ms),
-                until: open.until_at_ms.map(Timestamp),
-                queue: open.queue,
-                project_id: open.project_id,
-            }
-        };
-        Self {
-            questions: page.questions.into_iter().map(question).collect(),
-            next_cursor: Some(page.next_cursor).filter(|cursor| !cursor.is_empty()),
-        }
-    }
 }

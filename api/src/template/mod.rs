@@ -18,6 +18,7 @@ pub(crate) mod schema;
 pub use compiled::Compiled;
 pub use exact::written;
 pub use render::render;
+pub use schema::refuses_answer;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

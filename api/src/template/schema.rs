@@ -39,6 +39,17 @@ pub(crate) fn check(schema: &Value) -> Vec<FieldError> {
     if unsound.is_empty() { compile(schema).err().into_iter().collect() } else { unsound }
 }
 
+/// All that the schema of a question refuses of an answer, both as JSON text. A schema that is not sound refuses nothing, or
+/// nobody could answer. Call it where blocking is allowed.
+pub fn refuses_answer(schema: &[u8], answer: &[u8]) -> Vec<FieldError> {
+    let sound = serde_json::from_slice(schema).ok().filter(|schema| check(schema).is_empty());
+    match (sound.and_then(|schema| Schema::new(&schema).ok()), serde_json::from_slice(answer)) {
+        (Some(schema), Ok(answer)) => schema.refuses(&answer, "answer"),
+        (Some(_), Err(error)) => vec![FieldError::new("answer", error.to_string())],
+        (None, _) => Vec::new(),
+    }
+}
+
 /// A schema, ready for use.
 #[derive(Clone, Debug)]
 pub(super) struct Schema {
@@ -69,7 +80,7 @@ impl Schema {
         if self.validator.is_valid(value) {
             return Vec::new();
         }
-        vec![FieldError::new(at, "the template's schema refuses it; it is too large to say what of it")]
+        vec![FieldError::new(at, "the schema refuses it; it is too large to say what of it")]
     }
 
     /// What is refused of a value whatever the expressions in its strings will give; all that is refused if there are none. What

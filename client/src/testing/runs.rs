@@ -44,6 +44,18 @@ impl Runs for Node {
         }
     }
 
+    async fn spawn_workflow(&self, _: Request<proto::SpawnWorkflowRequest>) -> Answered<proto::WorkflowStatusResponse> {
+        Err(tonic::Status::unimplemented("a cluster in memory has no workflows"))
+    }
+
+    async fn make_answer_link(&self, _: Request<proto::MakeAnswerLinkRequest>) -> Answered<proto::Link> {
+        Err(tonic::Status::unimplemented("a cluster in memory has no links"))
+    }
+
+    async fn make_stream_link(&self, _: Request<proto::MakeStreamLinkRequest>) -> Answered<proto::Link> {
+        Err(tonic::Status::unimplemented("a cluster in memory has no links"))
+    }
+
     async fn signal(&self, request: Request<proto::SignalRunRequest>) -> Answered<proto::JobStateResponse> {
         let (id, tell) = runs::signal(request.into_inner()).map_err(status_of)?;
         state_of(&id.to_string(), self.ask(Command::Tell(tell)).map_err(status_of)?).map(Response::new)

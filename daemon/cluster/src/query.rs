@@ -142,6 +142,10 @@ fn look(replica: &Replica, query: &AnyQuery) -> Option<AnyAnswer> {
         AnyQuery::Questions(queries::Questions { project, after, limit }) => {
             AnyAnswer::Questions(view::questions(state, project.as_ref(), after, *limit as usize))
         }
+        AnyQuery::Question(queries::Question { seq, name, wait }) => {
+            AnyAnswer::Questions(view::question(state, *seq, name, *wait).into_iter().collect())
+        }
+        AnyQuery::LinkSecret(_) => AnyAnswer::LinkSecret(view::link_secret(state)),
         AnyQuery::Applied(_) => AnyAnswer::Applied(replica.applied()),
         AnyQuery::Kept(queries::Kept { key }) => AnyAnswer::Kept(view::kept(state, key)),
         AnyQuery::Webhook(queries::Webhook { project, name }) => {

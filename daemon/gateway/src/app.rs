@@ -7,7 +7,8 @@ use bravo_cluster::Cluster;
 use bravo_cluster::events::Feed;
 use bravo_cluster::reads::Spread;
 use bravo_cluster::upgrade::Upgrade;
-use bravo_common::config::{Config, Limits, RateLimits};
+use bravo_common::config::{Config, Limits, Links, RateLimits};
+use bravo_common::telemetry::events::RequestShed;
 use bravo_common::telemetry::samples::{FlowCounters, QueueGauges};
 use bravo_common::telemetry::{OfNode, Telemetry};
 use bravo_model::{Code, Refusal};
@@ -19,7 +20,7 @@ use bravo_services::dispatch::Dispatch;
 use bravo_services::scaling::Scaling;
 use bravo_services::schedules::Schedules;
 use bravo_services::streams::Streams;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use super::auth::access::Access;
@@ -57,6 +58,8 @@ pub(crate) struct App {
     pub(crate) limits: Limits,
     /// How many requests callers may make, and from where any number.
     pub(crate) rate_limits: RateLimits,
+    /// Where signed links lead, and whose pages may follow them.
+    pub(crate) links: Links,
     /// Who requests are from.
     pub(crate) door: Door,
     /// What is noted of what they change.
@@ -106,6 +109,7 @@ impl App {
         let limits = config.limits.clone();
         Ok(Arc::new(Self {
             rate_limits: config.rate_limits.clone(),
+            links: config.links.clone(),
             door: Door::new(&config.auth)?,
             audit: Audit::default(),
             quota_rates: Rates::default(),
@@ -138,6 +142,14 @@ impl App {
             streams,
             feed,
         }))
+    }
+
+    /// A place among the calls that wait, for as long as it is held.
+    pub(crate) fn place_to_wait(&self) -> Result<OwnedSemaphorePermit, Refusal> {
+        self.waiting.clone().try_acquire_owned().map_err(|_| {
+            RequestShed { reason: "limits.waiting_leases_max" }.emit();
+            Refusal::retry_after(Code::Shed, "as many calls wait at this node as may", 1_000)
+        })
     }
 
     /// Whether this caller may make this call now.

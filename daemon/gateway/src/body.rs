@@ -57,8 +57,15 @@ impl FromRequest<Arc<App>> for Taken {
     type Rejection = Refused;
 
     async fn from_request(request: Request, app: &Arc<App>) -> Result<Self, Refused> {
+        check_type(request.headers())?;
+        Self::of_any_type(request, app).await
+    }
+}
+
+impl Taken {
+    /// Takes in a body whose type its handler looks at.
+    pub(crate) async fn of_any_type(request: Request, app: &App) -> Result<Self, Refused> {
         let (parts, body) = request.into_parts();
-        check_type(&parts.headers)?;
         let coding = coding(&parts.headers).map_err(Refused::coding)?;
         let take = take(app, &parts.headers, coding, body);
         let Some(call) = parts.extensions.get::<Call>() else { return Ok(take.await?) };

@@ -22,18 +22,26 @@ use super::app::App;
 use super::auth::access::{self, Access};
 use super::auth::{Caller, Found, noted};
 use super::call::Call;
+use super::paths;
 use super::problem::Refused;
 use super::rate::{Rates, Standings};
-use super::rest;
 use super::rest::pack;
+use super::{linked, mcp, rest};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// Longest request id that is taken over from a caller.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 /// Answered to anybody at any time: what operators and their machines ask.
 const OPEN_PATHS: [&str; 3] = ["/health", "/ready", "/metrics"];
-/// Answered to anybody: fixed texts, of which one asks for a key.
-const PAGES: [&str; 4] = ["/", "/dashboard.js", "/dashboard.css", "/api/openapi.json"];
+/// Answered to anybody: fixed texts, of which one asks for a key, and what checks a signed link by itself.
+const PAGES: [&str; 6] = [
+    paths::DASHBOARD,
+    paths::DASHBOARD_SCRIPT,
+    paths::DASHBOARD_STYLE,
+    paths::OPENAPI,
+    paths::LINKED_ANSWER,
+    paths::LINKED_STREAM,
+];
 /// As [`OPEN_PATHS`] over gRPC.
 const OPEN_SERVICE: &str = "/grpc.health.v1.Health/";
 
@@ -69,7 +77,7 @@ impl InFlight {
 impl Front {
     /// Over the services' routes.
     pub(crate) fn new(app: Arc<App>, grpc: Router) -> Self {
-        let rest = rest::router(app.clone());
+        let rest = rest::router(app.clone(), linked::routes().merge(mcp::routes()));
         let rates = Rates::new(&app.rate_limits);
         Self { app, rest, grpc, rates }
     }
@@ -92,7 +100,7 @@ impl Front {
             }
             Err(refusal) => {
                 if refusal.code == Code::Unauthenticated {
-                    self.app.audit.refused(NewEntry {
+                    self.app.audit.write_later(NewEntry {
                         actor: source.map_or_else(String::new, |address| format!("address:{address}")),
                         action: "authenticate".into(),
                         target: format!("{method} {uri}"),
@@ -157,7 +165,7 @@ impl Front {
             let detail = format!("header lines of {bytes} bytes, at most {limit} are taken");
             return Err(Refusal::new(Code::HeadersTooLarge, detail));
         }
-        if !matches!(*request.method(), Method::GET | Method::HEAD) && is_of_another_site(request) {
+        if !matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS) && is_of_another_site(request) {
             let detail =
                 "a page of another site may change nothing here, whatever certificate or network its reader has";
             return Err(Refusal::new(Code::PermissionDenied, detail));

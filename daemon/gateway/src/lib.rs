@@ -8,7 +8,8 @@
 //! ```
 //!
 //! `front` holds what is the same for every request, `auth` who it is from and what that caller may do;
-//! `service` knows neither HTTP nor gRPC.
+//! `service` knows neither HTTP nor gRPC. Beside `rest` stand `mcp`, which offers templates to language models as tools, and
+//! `linked`, which serves those who come with a signed link.
 
 // What a call between nodes may set off is deep, and the compiler looks through all of it at once.
 #![recursion_limit = "256"]
@@ -24,7 +25,9 @@ mod depth;
 mod front;
 mod grpc;
 mod incoming;
+mod linked;
 mod listen;
+mod mcp;
 mod outgoing;
 mod paths;
 mod peer;

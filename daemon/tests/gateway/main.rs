@@ -13,6 +13,8 @@ mod harness;
 mod http2;
 mod lifecycle;
 mod limits;
+mod links;
+mod mcp;
 mod orphans;
 mod packed;
 mod rates;

@@ -9,20 +9,20 @@ use crate::grpc::channel;
 use crate::harness::{call_at, get, nodes, post};
 
 /// A run that a worker holds: its id, and its lease as calls name it.
-async fn leased(queue: &str) -> (String, Value) {
+pub(crate) async fn leased(queue: &str) -> (String, Value) {
     let body = json!({"queue": queue, "project_id": "runs"}).to_string();
     post("/api/v1/jobs", body).await.ok();
     next(queue).await
 }
 
 /// The next run of a queue.
-async fn next(queue: &str) -> (String, Value) {
+pub(crate) async fn next(queue: &str) -> (String, Value) {
     let asked = json!({"worker_id": "w", "wait_ms": 10_000}).to_string();
     let job = post(&format!("/api/v1/queues/{queue}/lease"), asked).await.ok()["jobs"][0].take();
     (job["id"].as_str().expect("a job").to_owned(), job)
 }
 
-fn under(job: &Value, more: Value) -> Value {
+pub(crate) fn under(job: &Value, more: Value) -> Value {
     let mut item = json!({"id": job["id"], "lease_token": job["lease_token"]});
     item.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
     item
@@ -33,7 +33,7 @@ async fn write(job: &Value, entries: Value) -> Value {
     post("/api/v1/jobs/journal", body).await.ok()["results"][0].take()
 }
 
-async fn park(job: &Value, waits: Value) -> Value {
+pub(crate) async fn park(job: &Value, waits: Value) -> Value {
     let body = json!({"parks": [under(job, json!({"waits": waits}))]}).to_string();
     post("/api/v1/jobs/park", body).await.ok()["results"][0].take()
 }
@@ -67,6 +67,7 @@ async fn a_run_goes_on_with_what_it_has_done_after_it_waited_for_a_person() {
     let answer = async |text: &'static str| {
         call_at(nodes()[1], Method::POST, &format!("/api/v1/jobs/{id}/signals/ok"), &[], text).await
     };
+    assert_eq!(answer("7").await.code(), "invalid_argument", "the schema says what an answer is");
     assert_eq!(answer("true").await.ok()["state"], "ready");
     assert_eq!(answer("false").await.code(), "conflict", "a question has one answer");
 
@@ -134,6 +135,80 @@ async fn a_read_of_a_job_may_wait_for_its_end() {
     let (read, _) = tokio::join!(get(&path), end);
     assert_eq!((&read.ok()["state"], &read.json()["result"]), (&json!("succeeded"), &json!(1)));
     assert_eq!(get(&format!("/api/v1/jobs/{id}?wait_ms=9999999")).await.code(), "invalid_argument");
+}
+
+#[tokio::test]
+async fn a_wait_for_an_end_is_over_before_the_time_of_its_call() {
+    let (id, _) = leased("outwaited").await;
+    let path = format!("/api/v1/jobs/{id}?wait_ms=600000");
+    let read = call_at(nodes()[0], Method::GET, &path, &[("x-timeout-ms", "3000")], "").await;
+    assert_eq!(read.ok()["state"], "leased");
+}
+
+#[tokio::test]
+async fn a_workflow_is_the_child_of_a_run_and_a_run_is_its_task() {
+    let (id, parent) = leased("outer").await;
+    let workflow = json!({"tasks": [{"id": "inner", "queue": "inner", "input": "{{ input }}"}], "input": 5});
+    let child = json!({"lease_token": parent["lease_token"], "key": "w", "workflow": workflow}).to_string();
+    let path = format!("/api/v1/jobs/{id}/workflows");
+    let started = post(&path, child.clone()).await.ok();
+    assert_eq!(post(&path, child.clone()).await.ok()["id"], started["id"]);
+    assert_eq!(park(&parent, json!([{"key": "w", "child": true}])).await["parked"], true);
+    assert_eq!(post(&path, child).await.code(), "lease_lost");
+
+    let (inner, task) = next("inner").await;
+    assert_eq!(task["payload"], 5);
+    write(&task, json!([{"key": "step", "value": 6}])).await;
+    park(&task, json!([{"key": "go", "signal": "go"}])).await;
+    post(&format!("/api/v1/jobs/{inner}/signals/go"), "").await.ok();
+    let (_, task) = next("inner").await;
+    assert_eq!(keys(&task["journal"]), ["step", "go"]);
+    let awaited = format!("/api/v1/workflows/{}?wait_ms=25000", started["id"].as_str().unwrap());
+    let ack = json!({"acks": [under(&task, json!({"result": 7}))]}).to_string();
+    let (over, _) = tokio::join!(get(&awaited), post("/api/v1/jobs/ack", ack));
+    assert_eq!((&over.ok()["status"], &over.ok()["project_id"]), (&json!("succeeded"), &json!("runs")));
+    assert_eq!(next("outer").await.1["journal"]["entries"][0]["value"], json!({"inner": 7}));
+    let metrics = get("/metrics").await.text;
+    for operation in ["entry", "park", "child", "signal"] {
+        assert!(metrics.contains(&format!("bravo_run_operations_total{{operation=\"{operation}\"}}")), "{operation}");
+    }
+}
+
+#[tokio::test]
+async fn a_run_key_stands_for_its_run_after_the_end_too() {
+    let start = json!({"queue": "keyed-runs", "unique_key": "order-7", "unique_while_kept": true}).to_string();
+    let first = post("/api/v1/jobs", start.clone()).await.ok()["jobs"][0].take();
+    let (_, job) = next("keyed-runs").await;
+    post("/api/v1/jobs/ack", json!({"acks": [under(&job, json!({}))]}).to_string()).await.ok();
+    let again = post("/api/v1/jobs", start).await.ok()["jobs"][0].take();
+    assert_eq!((&again["id"], &again["state"], &again["duplicate"]), (&first["id"], &json!("succeeded"), &json!(true)));
+    let keyless = json!({"queue": "keyed-runs", "unique_while_kept": true}).to_string();
+    assert_eq!(post("/api/v1/jobs", keyless).await.code(), "invalid_argument");
+}
+
+#[tokio::test]
+async fn a_lease_call_takes_jobs_of_several_queues_and_waits_for_any() {
+    let add = async |queue: &str| post("/api/v1/jobs", json!({"queue": queue}).to_string()).await.ok();
+    let lease = async |max: u32| {
+        let asked = json!({"max": max, "wait_ms": 20_000, "other_queues": ["several-b", "several-c", "several-a"]});
+        let jobs = post("/api/v1/queues/several-a/lease", asked.to_string()).await.ok()["jobs"].take();
+        jobs.as_array().unwrap().iter().map(|job| job["queue"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
+    };
+    let (woken, _) = tokio::join!(lease(5), add("several-c"));
+    assert_eq!(woken, ["several-c"]);
+    for queue in ["several-c", "several-b", "several-a"] {
+        add(queue).await;
+    }
+    let mut taken = Vec::new();
+    while taken.len() < 3 {
+        let more = lease(2).await;
+        assert!((1..=2).contains(&more.len()), "{more:?} after {taken:?}");
+        taken.extend(more);
+    }
+    taken.sort();
+    assert_eq!(taken, ["several-a", "several-b", "several-c"]);
+    let wrong = post("/api/v1/queues/several-a/lease", r#"{"other_queues": ["no good"]}"#).await;
+    assert!(wrong.text.contains("other_queues[0]"), "{}", wrong.text);
 }
 
 #[tokio::test]

@@ -28,11 +28,11 @@ impl State<'_> {
         Ok(Reply::Done)
     }
 
-    /// The first one counts.
-    pub(super) fn form_cluster(&mut self, number: u64) -> Reply {
-        let key = table::key(tag::CLUSTER, &[]);
+    /// Writes the one row of a table, unless it is there: of nodes that propose one at the same time, the first one counts.
+    pub(super) fn set_once(&mut self, tag: u8, row: &impl serde::Serialize) -> Reply {
+        let key = table::key(tag, &[]);
         if !self.txn.contains(&key) {
-            self.put(key, &number);
+            self.put(key, row);
         }
         Reply::Done
     }
@@ -51,6 +51,17 @@ mod tests {
         assert_eq!(world.ask(Command::FormCluster(8)), Reply::Done);
         assert_eq!(world.ask(Command::FormCluster(9)), Reply::Done);
         assert_eq!(view::cluster_number(&world.rows), Some(8));
+    }
+
+    #[test]
+    fn the_first_secret_of_links_stays_and_is_never_printed() {
+        let mut world = World::new();
+        for byte in [7, 9] {
+            assert_eq!(world.ask(Command::SetLinkSecret(crate::run::LinkSecret([byte; 32]))), Reply::Done);
+        }
+        let secret = view::link_secret(&world.rows).unwrap();
+        assert_eq!(secret.0, [7; 32]);
+        assert!(!format!("{secret:?}").contains('7'));
     }
 
     #[test]

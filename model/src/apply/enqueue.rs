@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Answer, invalid};
 use crate::Time;
 use crate::code::{Code, Refusal};
-use crate::command::{NewJob, When};
+use crate::command::{NewJob, UNIQUE_WHILE_KEPT, When};
 use crate::job::{Job, Keeping};
 use crate::limits;
 use crate::reply::{Enqueued, Reply};
@@ -49,7 +49,7 @@ impl State<'_> {
     /// Refuses what cannot be taken in.
     pub(super) fn check_jobs(&mut self, jobs: &[NewJob]) -> Result<Vec<Plan>, Refusal> {
         check_call(jobs)?;
-        jobs.iter().try_for_each(|job| check(job, self.now()))?;
+        jobs.iter().try_for_each(|job| check(job, self.now(), self.rules))?;
         self.plan(jobs)
     }
 
@@ -172,7 +172,7 @@ fn check_call(jobs: &[NewJob]) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check(job: &NewJob, now: Time) -> Result<(), Refusal> {
+fn check(job: &NewJob, now: Time, rules: u32) -> Result<(), Refusal> {
     webhook::refuse_queue("queue", &job.queue)?;
     let bytes = job.payload.bytes.len();
     if bytes > limits::PAYLOAD_BYTES_MAX {
@@ -194,7 +194,8 @@ fn check(job: &NewJob, now: Time) -> Result<(), Refusal> {
             return invalid(format!("{what}: at most ten years from now"));
         }
     }
-    if job.unique_for_ms.is_some_and(|ms| ms > limits::HORIZON_MS_MAX) {
+    let is_while_kept = |ms| ms == UNIQUE_WHILE_KEPT && rules >= crate::rules::RUNS;
+    if job.unique_for_ms.is_some_and(|ms| ms > limits::HORIZON_MS_MAX && !is_while_kept(ms)) {
         return invalid("unique_for_ms: at most ten years");
     }
     let keys = [
@@ -314,6 +315,22 @@ mod tests {
         world.ack(1).expect("acked");
         assert!(!is_claimed(&world, "p"));
         assert_eq!(world.add(|new| *new = job.clone()), 3, "the first is final");
+    }
+
+    #[test]
+    fn a_key_may_hold_for_as_long_as_its_job_is_kept() {
+        let mut world = World::new();
+        let add = |world: &mut World| {
+            world.add(|job| (job.unique_key, job.unique_for_ms) = (Some("k".into()), Some(super::UNIQUE_WHILE_KEPT)))
+        };
+        let first = add(&mut world);
+        world.lease(1);
+        world.ack(first).unwrap();
+        world.tick(60_000);
+        assert_eq!(add(&mut world), first, "it is over, and still there");
+        world.tick(400 * 86_400_000);
+        assert_eq!(world.state(first), None);
+        assert_ne!(add(&mut world), first);
     }
 
     #[test]

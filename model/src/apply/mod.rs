@@ -124,7 +124,7 @@ impl State<'_> {
             Command::DeleteQueue(name) => self.delete_queue(&name, effects),
             Command::PutNode(node) => self.put_node(&node),
             Command::DeleteNode(id) => self.delete_node(id),
-            Command::FormCluster(number) => Ok(self.form_cluster(number)),
+            Command::FormCluster(number) => Ok(self.set_once(table::tag::CLUSTER, &number)),
             Command::PutTemplate(put) => self.put_template(put),
             Command::DeleteTemplate { name, expected } => self.delete_template(&name, &expected),
             Command::PutSchedule(new) => self.put_schedule(*new),
@@ -177,6 +177,8 @@ impl State<'_> {
             Command::Spawn(spawn) => self.spawn(*spawn),
             Command::Tell(tell) => self.tell(tell),
             Command::RetryFrom(retry) => self.retry_from(retry),
+            Command::SpawnWorkflow(spawn) => self.spawn_workflow(*spawn),
+            Command::SetLinkSecret(secret) => Ok(self.set_once(table::tag::LINK_SECRET, &secret)),
         }
     }
 

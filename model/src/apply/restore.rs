@@ -28,7 +28,7 @@ const USED: [(u8, &str); 9] = [
 ];
 
 /// What a cluster says of itself and takes from no other.
-const OWN: [u8; 6] = [tag::NODE, tag::CLUSTER, tag::RESTORED, tag::LOANS, tag::RULES, tag::PAUSED];
+const OWN: [u8; 7] = [tag::NODE, tag::CLUSTER, tag::RESTORED, tag::LOANS, tag::RULES, tag::PAUSED, tag::LINK_SECRET];
 
 impl State<'_> {
     /// Refuses what must wait until the group is filled.

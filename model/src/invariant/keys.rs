@@ -158,6 +158,7 @@ pub(super) fn unique_points_back(census: &Census) -> Vec<String> {
         let job = census.jobs.get(&unique.seq);
         match unique.until {
             None if job.is_some_and(|job| names(job, &key) && !job.state.is_final()) => {}
+            Some(crate::unique::UNTIL_REMOVED) if job.is_some_and(|job| names(job, &key)) => {}
             Some(until) if job.map_or(unique.ended.is_some(), |job| names(job, &key)) => {
                 ends.extend(key.as_slice().get(1..).map(|what| table::due(until, due::UNIQUE, what)));
             }

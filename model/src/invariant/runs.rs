@@ -8,6 +8,7 @@ use crate::row;
 use crate::run::{Child, Entry, On, Parent, Run, Wait};
 use crate::table::{self, due, tag};
 use crate::txn::Key;
+use crate::workflow::Workflow;
 
 impl Census {
     /// Runs by their jobs.
@@ -98,14 +99,22 @@ pub(super) fn runs_point_back(census: &Census) -> Vec<String> {
         listed.extend(asked.map(|wait| table::run::question(&job.project, seq, wait)));
     }
     let mut wrong = differences("QUESTION", &listed, &census.keys(tag::QUESTION));
-    for (child, parents) in census.by_job::<Parent>(tag::PARENT) {
-        let is_open = census.jobs.get(&child).is_some_and(|job| !job.state.is_final());
-        let knows = |parent: &Parent| {
-            let row = census.table(tag::CHILD).get(&table::run::named(tag::CHILD, parent.seq, &parent.key)).cloned();
-            row.and_then(|row| row::decode::<Child>(&row)).is_some_and(|there| there.seq == child)
-        };
-        if !is_open || !parents.iter().all(knows) {
-            wrong.push(format!("{child} has {parents:?} for a parent"));
+    for (table, is_workflow) in [(tag::PARENT, false), (tag::WORKFLOW_PARENT, true)] {
+        for (child, parents) in census.by_job::<Parent>(table) {
+            let is_open = if is_workflow {
+                let row = census.table(tag::WORKFLOW).get(&table::by_seq(tag::WORKFLOW, child)).cloned();
+                row.and_then(|row| row::decode::<Workflow>(&row)).is_some_and(|there| !there.status.is_final())
+            } else {
+                census.jobs.get(&child).is_some_and(|job| !job.state.is_final())
+            };
+            let knows = |parent: &Parent| {
+                let key = table::run::named(tag::CHILD, parent.seq, &parent.key);
+                let there = census.table(tag::CHILD).get(&key).and_then(row::decode::<Child>);
+                there.is_some_and(|there| (there.seq, there.is_workflow) == (child, is_workflow))
+            };
+            if !is_open || !parents.iter().all(knows) {
+                wrong.push(format!("{child} has {parents:?} for a parent"));
+            }
         }
     }
     wrong

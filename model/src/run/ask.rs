@@ -7,6 +7,7 @@ use super::{On, Question, What};
 use crate::code::{Code, Refusal};
 use crate::command::{NewJob, When};
 use crate::limits;
+use crate::workflow::NewWorkflow;
 
 /// Writes entries under a lease, and prolongs it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +83,21 @@ pub struct NewChild {
     pub job: NewJob,
 }
 
+/// Starts a workflow as a child of a run. A key that is there already stands for the workflow that it had.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SpawnWorkflow {
+    /// The parent.
+    pub seq: u64,
+    /// Its lease.
+    pub token: u64,
+    /// See [`super::Parent::key`].
+    pub key: String,
+    /// See [`super::Parent::is_detached`].
+    pub is_detached: bool,
+    /// What is to be done; its project is the parent's.
+    pub workflow: NewWorkflow,
+}
+
 /// Tells a run something.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tell {
@@ -91,6 +107,8 @@ pub struct Tell {
     pub name: String,
     /// JSON text.
     pub payload: Bytes,
+    /// It is the answer to the wait with this [number](super::Wait::number), and is refused when that is over.
+    pub wait: Option<u32>,
 }
 
 /// Puts a run back that is dead or cancelled, and forgets a part of its journal.

@@ -22,8 +22,10 @@ use serde::{Deserialize, Serialize};
 use crate::Time;
 use crate::artifact::ArtifactPath;
 use crate::job::Payload;
+use crate::table::{self, tag};
+use crate::txn::Key;
 
-pub use ask::{Journal, NewChild, NewEntry, NewWait, Park, Retry, Spawn, Tell};
+pub use ask::{Journal, NewChild, NewEntry, NewWait, Park, Retry, Spawn, SpawnWorkflow, Tell};
 
 /// What the state knows of a run beside its job.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,7 +155,7 @@ pub struct Signal {
     pub payload: Bytes,
 }
 
-/// Whose child a job is.
+/// Whose child a job or a workflow is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Parent {
     /// The parent's sequence in the same partition.
@@ -171,4 +173,23 @@ pub struct Child {
     pub seq: u64,
     /// The newest entry of the parent when it was made.
     pub after: u32,
+    /// The sequence is a workflow's, and no job's.
+    pub is_workflow: bool,
+}
+
+impl Child {
+    /// The key of its [`Parent`].
+    pub(crate) fn parent_key(&self) -> Key {
+        table::by_seq(if self.is_workflow { tag::WORKFLOW_PARENT } else { tag::PARENT }, self.seq)
+    }
+}
+
+/// Signs the links by which people without a key answer questions and watch runs.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkSecret(pub [u8; 32]);
+
+impl std::fmt::Debug for LinkSecret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("LinkSecret(..)")
+    }
 }

@@ -92,7 +92,12 @@ impl World {
     }
 
     pub(crate) fn tell(&mut self, seq: u64, name: &str, json: &'static str) -> Reply {
-        self.ask(Command::Tell(Tell { seq, name: name.into(), payload: Bytes::from_static(json.as_bytes()) }))
+        self.ask(Command::Tell(Tell {
+            seq,
+            name: name.into(),
+            payload: Bytes::from_static(json.as_bytes()),
+            wait: None,
+        }))
     }
 
     pub(crate) fn spawn(&mut self, seq: u64, keys: &[&str], with: impl Fn(&mut NewChild)) -> Vec<Enqueued> {

@@ -4,7 +4,7 @@
 //!   one job      job, payload, result, why
 //!   one answer   kept, is_claimed
 //!   many jobs    list                        (bounded, by seq upwards)
-//!   runs         run, journal, waits, questions
+//!   runs         run, journal, waits, questions, question, link_secret
 //!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows
 //!   queues       queue, queues, load, lanes, deliverable, deliverable_at, offer, held, lendable, loans, lent, urgency
 //!   artifacts    artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves, put_away,
@@ -42,7 +42,7 @@ pub use queue::{
     Limits, Offer, QueueLoad, QueueView, definition, definitions, deliverable, deliverable_at, held, lendable, lent,
     load, loans, offer, queue, queues, ready_by_priority, urgency,
 };
-pub use run::{OpenQuestion, journal, questions, run, waits};
+pub use run::{OpenQuestion, journal, link_secret, question, questions, run, waits};
 pub use scaling::{scaling_memories, scaling_memory, scalings};
 pub use schedule::{TicksWanted, schedule, schedules, ticks_outdated, ticks_wanted};
 pub use template::{template, template_changes, templates};

@@ -2,7 +2,7 @@
 
 use crate::id::Name;
 use crate::row;
-use crate::run::{Entry, On, Question, Run, Wait};
+use crate::run::{Entry, LinkSecret, On, Question, Run, Wait};
 use crate::table::{self, H16, tag};
 use crate::txn::{Key, Read};
 
@@ -95,6 +95,25 @@ pub fn questions(rows: &impl Read, project: Option<&Name>, after: &[u8], limit: 
         found.len() < limit
     });
     found
+}
+
+/// The open question of a run that a signal of this name answers: the oldest one, or that of the wait with a number.
+pub fn question(rows: &impl Read, seq: u64, name: &str, number: Option<u32>) -> Option<OpenQuestion> {
+    let is_meant = |wait: &Wait| {
+        matches!(&wait.on, On::Signal(signal) if signal == name) && number.is_none_or(|number| number == wait.number)
+    };
+    // Spares plain signals the walk through all waits.
+    if !rows.contains(&table::run::named(tag::ASKED, seq, name)) {
+        return None;
+    }
+    let wait = waits(rows, seq).into_iter().find(is_meant).filter(|wait| wait.question.is_some())?;
+    let job = job(rows, seq)?;
+    Some(OpenQuestion { place: Vec::new(), seq, project: job.project, queue: job.queue, wait })
+}
+
+/// Meta: what signs links; none before the first one was made.
+pub fn link_secret(rows: &impl Read) -> Option<LinkSecret> {
+    row::read(rows, &table::key(tag::LINK_SECRET, &[]))
 }
 
 /// Why a parked run waits.

@@ -10,10 +10,14 @@ use std::collections::BTreeMap;
 use bravo_model::command::{Ack, Command, Entry, Lease, Nack, NewJob, When};
 use bravo_model::reply::RunResult;
 use bravo_model::rules::Rules;
-use bravo_model::run::{self, Journal, NewChild, NewEntry, NewWait, Park, Spawn, Tell, What};
+use bravo_model::run::{self, Journal, NewChild, NewEntry, NewWait, Park, Spawn, SpawnWorkflow, Tell, What};
+use bravo_model::workflow::{Action, NewTask, NewWorkflow, Plan};
 use bravo_model::{Envelope, JobState, Key, Name, Payload, Reply, Value, apply, invariant, view};
 use bytes::Bytes;
 use reference::{LEASE_MS, On, Reference, Status, Wait};
+
+/// Keys, each with what is said of it.
+type Entries = Vec<(String, String)>;
 
 /// Numbers from a seed (xorshift).
 struct Dice(u64);
@@ -39,6 +43,20 @@ fn new_job(queue: &str) -> NewJob {
     NewJob { max_attempts: Some(10_000), ..NewJob::new(name(queue), name("p"), json("null")) }
 }
 
+fn waiting_task() -> NewTask {
+    NewTask {
+        id: name("a"),
+        depends_on: Vec::new(),
+        action: Action::Signal("go".into()),
+        input: json("null").bytes,
+        when: None,
+        foreach: None,
+        max_parallel: None,
+        timeout_ms: None,
+        compensate: None,
+    }
+}
+
 struct Trial {
     rows: BTreeMap<Key, Value>,
     reference: Reference,
@@ -46,6 +64,8 @@ struct Trial {
     token: u64,
     /// Children that are not over, with their keys and the tokens of their leases.
     children: Vec<(String, u64, u64)>,
+    /// The same of those that are workflows.
+    workflows: Vec<(String, u64)>,
     spawned: u64,
     said: Vec<String>,
 }
@@ -54,7 +74,16 @@ impl Trial {
     fn start() -> Self {
         let now = 1_000_000;
         let (rows, reference) = (BTreeMap::new(), Reference::new(now));
-        let mut trial = Self { rows, reference, run: 0, token: 0, children: Vec::new(), spawned: 0, said: Vec::new() };
+        let mut trial = Self {
+            rows,
+            reference,
+            run: 0,
+            token: 0,
+            children: Vec::new(),
+            workflows: Vec::new(),
+            spawned: 0,
+            said: Vec::new(),
+        };
         trial.ask(Command::Raise(Rules::newest()));
         let Reply::Enqueued(jobs) = trial.ask(Command::Enqueue(vec![new_job("runs")])) else { panic!("a job") };
         trial.run = jobs[0].seq;
@@ -83,7 +112,7 @@ impl Trial {
     }
 
     /// One step; what both sides answered where they answer the same kind of thing.
-    fn step(&mut self, dice: &mut Dice) -> (Vec<(String, String)>, Vec<(String, String)>) {
+    fn step(&mut self, dice: &mut Dice) -> (Entries, Entries) {
         let is_leased = matches!(self.reference.status, Status::Leased { .. });
         match dice.below(10) {
             0 | 1 if is_leased => self.write(dice),
@@ -95,7 +124,7 @@ impl Trial {
             5 => {
                 let (signal, said) = (format!("s{}", dice.below(2)), dice.below(100).to_string());
                 let payload = Bytes::from(said.clone());
-                let told = self.ask(Command::Tell(Tell { seq: self.run, name: signal.clone(), payload }));
+                let told = self.ask(Command::Tell(Tell { seq: self.run, name: signal.clone(), payload, wait: None }));
                 assert!(matches!(told, Reply::State(_)), "{told:?}");
                 self.reference.tell(&signal, &said);
                 (Vec::new(), Vec::new())
@@ -119,7 +148,7 @@ impl Trial {
         }
     }
 
-    fn write(&mut self, dice: &mut Dice) -> (Vec<(String, String)>, Vec<(String, String)>) {
+    fn write(&mut self, dice: &mut Dice) -> (Entries, Entries) {
         let steps = |dice: &mut Dice| (format!("k{}", dice.below(12)), dice.below(100).to_string());
         let entries: Vec<_> = (0..1 + dice.below(3)).map(|_| steps(dice)).collect();
         let new = |(key, said): &(String, String)| NewEntry {
@@ -133,7 +162,7 @@ impl Trial {
         (shown(&result.entries), self.reference.write(&entries))
     }
 
-    fn park(&mut self, dice: &mut Dice) -> (Vec<(String, String)>, Vec<(String, String)>) {
+    fn park(&mut self, dice: &mut Dice) -> (Entries, Entries) {
         let mut waits: Vec<Wait> = Vec::new();
         for _ in 0..1 + dice.below(4) {
             let until = (dice.below(2) == 0).then(|| self.reference.now + 30 * dice.below(4));
@@ -171,6 +200,9 @@ impl Trial {
     }
 
     fn spawn(&mut self, dice: &mut Dice) {
+        if dice.below(4) == 0 {
+            return self.spawn_workflow();
+        }
         let keys: Vec<String> = (0..1 + dice.below(3)).map(|more| format!("c{}", self.spawned + more)).collect();
         self.spawned += keys.len() as u64;
         let child = |key: &String| NewChild { key: key.clone(), is_detached: false, job: new_job("children") };
@@ -180,7 +212,44 @@ impl Trial {
         self.reference.write(&[]);
     }
 
+    /// One that waits for a signal, which becomes the result of its task.
+    fn spawn_workflow(&mut self) {
+        let key = format!("c{}", self.spawned);
+        self.spawned += 1;
+        let workflow = NewWorkflow {
+            name: String::new(),
+            project: name("p"),
+            template: None,
+            input: json("null").bytes,
+            deadline: None,
+            retention_ms: 1_000,
+            plan: Plan { tasks: vec![waiting_task()], on_failure: None },
+        };
+        let spawn = SpawnWorkflow { seq: self.run, token: self.token, key: key.clone(), is_detached: false, workflow };
+        let Reply::Workflow { seq, .. } = self.ask(Command::SpawnWorkflow(Box::new(spawn))) else {
+            panic!("a workflow")
+        };
+        self.workflows.push((key, seq));
+        self.reference.write(&[]);
+    }
+
+    fn end_workflow(&mut self, dice: &mut Dice) {
+        let (key, seq) = self.workflows.remove(0);
+        let said = if dice.below(4) == 0 {
+            self.ask(Command::CancelWorkflow(seq));
+            r#"{"code":"cancelled","detail":""}"#.to_owned()
+        } else {
+            let said = dice.below(100).to_string();
+            self.ask(Command::Signal { seq, name: "go".into(), payload: json(&said).bytes });
+            format!(r#"{{"a":{said}}}"#)
+        };
+        self.reference.child_ended(&key, &said);
+    }
+
     fn end_child(&mut self, dice: &mut Dice) {
+        if !self.workflows.is_empty() && dice.below(2) == 0 {
+            return self.end_workflow(dice);
+        }
         for (seq, token) in self.lease("children", 2) {
             self.children.iter_mut().filter(|child| child.1 == seq).for_each(|child| child.2 = token);
         }

@@ -91,4 +91,6 @@ pub enum AnyAnswer {
     Journal(Option<JournalRead>),
     /// Questions that nobody has answered.
     Questions(Vec<OpenQuestion>),
+    /// What signs links; none before the first one.
+    LinkSecret(Option<bravo_model::run::LinkSecret>),
 }

@@ -103,6 +103,8 @@ queries! {
     Lendable => Lendable(LeasesLeft),
     Journal => Journal(Option<JournalRead>),
     Questions => Questions(Vec<OpenQuestion>),
+    Question => Questions(Vec<OpenQuestion>),
+    LinkSecret => LinkSecret(Option<bravo_model::run::LinkSecret>),
 }
 
 /// Schedules come with their timetables, or without from groups that go by the first rules.
@@ -441,6 +443,21 @@ pub struct Questions {
     /// At most so many.
     pub limit: u32,
 }
+
+/// The open question of one run that a signal answers, if there is one.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Question {
+    /// The job's number in the partition.
+    pub seq: u64,
+    /// The signal.
+    pub name: String,
+    /// That of this wait alone.
+    pub wait: Option<u32>,
+}
+
+/// Meta: what signs links.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LinkSecret;
 
 /// Was sent by no release. Its number stays taken.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -41,7 +41,7 @@ pub(crate) fn of_rules(rules: u32) -> u32 {
 
 /// Whether nodes that speak the oldest version would end the stream over a query.
 fn is_new(query: &AnyQuery) -> bool {
-    matches!(query, AnyQuery::Journal(_) | AnyQuery::Questions(_))
+    matches!(query, AnyQuery::Journal(_) | AnyQuery::Questions(_) | AnyQuery::Question(_) | AnyQuery::LinkSecret(_))
 }
 
 /// The first version that has a request.

@@ -163,6 +163,16 @@ section! {
 }
 
 section! {
+    /// Signed links, by which people without a key answer questions and watch runs.
+    ["links"] Links {
+        /// Where their browsers reach the cluster. Without it links are paths, valid at any node.
+        base_url: Option<String> = None, Kind::Origin;
+        /// Sites whose pages may follow links to streams (CORS).
+        origins: Vec<String> = Vec::new(), Kind::Origins;
+    }
+}
+
+section! {
     /// What the daemon writes to standard error.
     ["log"] Log {
         /// Lines below this level are left out. The variable `RUST_LOG` (`info,quinn=warn`) has the

@@ -50,6 +50,10 @@ pub enum Kind {
     OneOf(&'static [&'static str]),
     /// A list of `HOST:PORT`.
     HostPorts,
+    /// `http://` or `https://`, a host, and perhaps a port.
+    Origin,
+    /// A list of such.
+    Origins,
     /// A list of networks, `ADDRESS/BITS`.
     Networks,
     /// A list of `{ id, peer, public }`.
@@ -70,6 +74,8 @@ impl Kind {
             Kind::HostPort => "`HOST:PORT`".into(),
             Kind::OneOf(words) => words.iter().map(|w| format!("`{w}`")).collect::<Vec<_>>().join(", "),
             Kind::HostPorts => "list of `HOST:PORT`".into(),
+            Kind::Origin => "`https://HOST`".into(),
+            Kind::Origins => "list of `https://HOST`".into(),
             Kind::Networks => "list of `ADDRESS/BITS`".into(),
             Kind::Members => "list of `{ id, peer, public }`".into(),
             Kind::Pools => "list of `{ agent_type, actuator, command, env, target }`".into(),

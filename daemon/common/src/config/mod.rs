@@ -30,7 +30,7 @@ pub use artifacts::{Artifacts, Cold};
 pub use balancing::Balancing;
 pub use docs::reference;
 pub use edge::{
-    Format, Level, Limits, Log, ProxyHeader, Queues, RateLimits, Reads, Schedules, Shutdown, Webhooks, Workflows,
+    Format, Level, Limits, Links, Log, ProxyHeader, Queues, RateLimits, Reads, Schedules, Shutdown, Webhooks, Workflows,
 };
 pub use engine::{Raft, Storage};
 pub use key::{KeyDoc, Kind, SectionDoc};
@@ -86,6 +86,8 @@ pub struct Config {
     pub workflows: Workflows,
     /// Deliveries to webhooks.
     pub webhooks: Webhooks,
+    /// Links for people without a key.
+    pub links: Links,
     /// Log lines.
     pub log: Log,
     /// How it stops.
@@ -114,6 +116,7 @@ pub const SECTIONS: &[SectionDoc] = &[
     Schedules::DOC,
     Workflows::DOC,
     Webhooks::DOC,
+    Links::DOC,
     Log::DOC,
     Shutdown::DOC,
 ];

@@ -51,6 +51,10 @@ pub(super) fn check_value(key: &str, kind: Kind, value: &Value) -> Vec<ConfigErr
         (Kind::HostPorts, Value::Array(items)) => {
             indexed(key, items).flat_map(|(key, item)| check_value(&key, Kind::HostPort, item)).collect()
         }
+        (Kind::Origin, Value::String(text)) => one(origin(text)),
+        (Kind::Origins, Value::Array(items)) => {
+            indexed(key, items).flat_map(|(key, item)| check_value(&key, Kind::Origin, item)).collect()
+        }
         (Kind::Networks, Value::Array(items)) => {
             indexed(key, items).flat_map(|(key, item)| network(&key, item)).collect()
         }
@@ -60,6 +64,18 @@ pub(super) fn check_value(key: &str, kind: Kind, value: &Value) -> Vec<ConfigErr
         (Kind::Pools, Value::Array(items)) => pools(key, items),
         (kind, value) => one(Err(format!("must be {}, not {}", article(kind), value.type_str()))),
     }
+}
+
+/// As browsers write it in `Origin`, which is compared with it.
+fn origin(text: &str) -> Result<(), String> {
+    let host = text.strip_prefix("https://").or(text.strip_prefix("http://")).unwrap_or_default();
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte);
+    if host.is_empty() || !host.bytes().all(is_allowed) {
+        return Err(format!(
+            "must be like https://app.example.org or http://localhost:3000, without a path, not {text:?}"
+        ));
+    }
+    Ok(())
 }
 
 /// What is wrong with one entry of `cluster.initial`.
@@ -89,7 +105,7 @@ pub(super) fn from_text(kind: Kind, text: &str) -> Result<Value, String> {
     match kind {
         Kind::Integer { .. } => text.replace('_', "").parse().map(Value::Integer).map_err(|_| refused()),
         Kind::Boolean => text.parse().map(Value::Boolean).map_err(|_| refused()),
-        Kind::HostPorts | Kind::Networks | Kind::Members | Kind::Pools => {
+        Kind::HostPorts | Kind::Origins | Kind::Networks | Kind::Members | Kind::Pools => {
             let mut table: Table = format!("list = {text}").parse().map_err(|_| refused())?;
             table.remove("list").filter(|value| value.is_array() && table.is_empty()).ok_or_else(refused)
         }

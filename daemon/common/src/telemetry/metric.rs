@@ -225,6 +225,9 @@ metrics! {
     /// dead job.
     /// And `overflow`: never made, as too many of the webhook wait; counted where the partition is led.
     WEBHOOK_DELIVERIES = "bravo_webhook_deliveries_total", Counter, "deliveries", ["outcome"];
+    /// What this node was asked to do for runs, repetitions included: write an `entry` of a journal, `park` one, start a
+    /// `child`, pass on a `signal` or an `answer`.
+    RUN_OPERATIONS = "bravo_run_operations_total", Counter, "operations", ["operation"];
     /// Entries of the audit log that could not be written: there was no leader in time, or too many callers were turned
     /// away at once.
     AUDIT_LOST = "bravo_audit_lost_total", Counter, "entries", [];

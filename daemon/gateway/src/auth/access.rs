@@ -93,6 +93,7 @@ const GET: Method = Method::GET;
 const PUT: Method = Method::PUT;
 const POST: Method = Method::POST;
 const DELETE: Method = Method::DELETE;
+const OPTIONS: Method = Method::OPTIONS;
 
 macro_rules! table {
     (@rest -) => { None };
@@ -135,6 +136,9 @@ table! {
     "run.list_questions" LOOK own, [GET QUESTIONS], "/bravo.v1.Runs/ListQuestions";
     "run.emit" WORK own, [POST JOB_STREAM], "/bravo.v1.Streams/Emit";
     "run.follow" LOOK own, [GET JOB_STREAM], "/bravo.v1.Streams/Follow";
+    "run.spawn_workflow" WORK own, [POST JOB_WORKFLOWS], "/bravo.v1.Runs/SpawnWorkflow";
+    "run.link_answer" ENQUEUE own, [POST JOB_ANSWER_LINK], "/bravo.v1.Runs/MakeAnswerLink";
+    "run.link_stream" LOOK own, [POST JOB_STREAM_LINK], "/bravo.v1.Runs/MakeStreamLink";
     "run.retry_from" ENQUEUE own, [-], "/bravo.v1.Runs/RetryFrom";
 
     "queue.list" READ own, [GET QUEUES], "/bravo.v1.Queues/List";
@@ -222,6 +226,11 @@ table! {
     "quota.delete" ADMIN all, [DELETE QUOTA], -;
     "audit.list" ADMIN all, [GET AUDIT], -;
 
+    "mcp.call" LOOK own, [POST MCP], -;
+    "link.question" NOBODY own, [GET LINKED_ANSWER], -;
+    "link.answer" NOBODY own, [POST LINKED_ANSWER], -;
+    "link.stream" NOBODY own, [GET LINKED_STREAM], -;
+    "link.preflight" NOBODY own, [OPTIONS LINKED_STREAM], -;
     "page.openapi" NOBODY own, [GET OPENAPI], -;
     "page.dashboard" NOBODY own, [GET DASHBOARD], -;
     "page.script" NOBODY own, [GET DASHBOARD_SCRIPT], -;
@@ -276,7 +285,10 @@ mod tests {
             .flat_map(|(path, of)| of.as_object().unwrap().keys().map(|method| (path.clone(), method.to_uppercase())))
             .collect();
         let rows = TABLE.iter().filter_map(|access| access.rest.as_ref());
-        let pages = |route: &str| route == "/" || route.starts_with("/dashboard.");
+        let pages = |route: &str| {
+            ["/", paths::MCP, paths::LINKED_ANSWER, paths::LINKED_STREAM].contains(&route)
+                || route.starts_with("/dashboard.")
+        };
         let rows: BTreeSet<(String, String)> = rows
             .filter(|(_, route)| !pages(route))
             .map(|(method, route)| (route.replace("{*", "{"), method.to_string()))

@@ -1,4 +1,5 @@
-//! Writes the audit log: what administrators change before it is answered, and who was turned away soon after.
+//! Writes the audit log: what administrators change before it is answered, and soon after who was turned away or
+//! answered a question.
 //!
 //! Anybody can be turned away as often as they like, so that many refusals of one kind are one entry, four entries a second
 //! are written of them, and three a minute once there were some hundred; how many were left out is an entry too.
@@ -51,8 +52,8 @@ impl Audit {
         append(cluster, vec![entry], PATIENCE).await;
     }
 
-    /// Hands in that somebody was turned away.
-    pub(crate) fn refused(&self, entry: NewEntry) {
+    /// Hands in what callers can repeat at will: that they were turned away, or answered a question.
+    pub(crate) fn write_later(&self, entry: NewEntry) {
         if self.refusals.try_send(entry).is_err() {
             AuditLost { entries: 1, detail: "too many refusals at once" }.emit();
         }

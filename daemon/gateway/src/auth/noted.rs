@@ -34,7 +34,7 @@ pub(crate) async fn noted(
         let response = work.await;
         let result = result_of(&response);
         if denied(&result) {
-            app.audit.refused(entry(call, path, result.into_owned()));
+            app.audit.write_later(entry(call, path, result.into_owned()));
         }
         return response;
     }
@@ -46,7 +46,7 @@ pub(crate) async fn noted(
         let is_late = [Code::NoLeader, Code::DeadlineExceeded].iter().any(|code| code.as_str() == result);
         let (goes_later, entry) = (is_late || denied(&result), entry(&call, &path, result.into_owned()));
         match goes_later {
-            true => app.audit.refused(entry),
+            true => app.audit.write_later(entry),
             false => app.audit.write(&app.cluster, entry).await,
         }
         response

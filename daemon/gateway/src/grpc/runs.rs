@@ -6,8 +6,8 @@ use bravo_api::proto::{self, runs_server::Runs};
 use bravo_model::Command;
 use tonic::{Request, Response, Status};
 
-use super::{Api, call_of, digest, unary};
-use crate::service::{self, items, runs};
+use super::{Api, call_of, digest, unary, unary_or_all_wrong};
+use crate::service::{self, items, links, runs};
 
 #[tonic::async_trait]
 impl Runs for Api {
@@ -41,6 +41,32 @@ impl Runs for Api {
             runs::spawn(&self.app, &call, id, spawn).await
         })
         .await
+    }
+
+    async fn spawn_workflow(
+        &self,
+        request: Request<proto::SpawnWorkflowRequest>,
+    ) -> Result<Response<proto::WorkflowStatusResponse>, Status> {
+        let call = call_of(&request)?;
+        unary_or_all_wrong(&call, runs::spawn_workflow(&self.app, &call, request.into_inner())).await
+    }
+
+    async fn make_answer_link(
+        &self,
+        request: Request<proto::MakeAnswerLinkRequest>,
+    ) -> Result<Response<proto::Link>, Status> {
+        let call = call_of(&request)?;
+        let proto::MakeAnswerLinkRequest { id, name, ttl_ms } = request.into_inner();
+        unary(&call, async { links::to_answer(&self.app, &call, (jobs::job_id(&id)?, name), ttl_ms).await }).await
+    }
+
+    async fn make_stream_link(
+        &self,
+        request: Request<proto::MakeStreamLinkRequest>,
+    ) -> Result<Response<proto::Link>, Status> {
+        let call = call_of(&request)?;
+        let proto::MakeStreamLinkRequest { id, ttl_ms } = request.into_inner();
+        unary(&call, async { links::to_stream(&self.app, &call, jobs::job_id(&id)?, ttl_ms).await }).await
     }
 
     async fn signal(

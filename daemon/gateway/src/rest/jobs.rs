@@ -8,7 +8,7 @@ use bravo_api::convert::reads;
 use bravo_api::json::{
     self, EnqueueAnswer, EnqueueBody, JobAnswer, JobListAnswer, JobStateAnswer, RetryBody, WhyAnswer,
 };
-use bravo_api::json::{JobQuery, ListJobsQuery};
+use bravo_api::json::{ListJobsQuery, WaitQuery};
 use http::StatusCode;
 
 use super::extract::{Asked, Job};
@@ -47,7 +47,7 @@ pub(super) async fn enqueue(State(app): State<Arc<App>>, call: Call, body: Taken
     path = paths::JOB,
     tag = "jobs",
     operation_id = "getJob",
-    params(("id" = String, Path, description = "The job."), JobQuery),
+    params(("id" = String, Path, description = "The job."), WaitQuery),
     responses((status = 200, description = "The job.", body = JobAnswer)),
 )]
 pub(super) async fn read(
@@ -55,12 +55,12 @@ pub(super) async fn read(
     call: Call,
     in_flight: InFlight,
     Job(id): Job,
-    Asked(query): Asked<JobQuery>,
+    Asked(query): Asked<WaitQuery>,
 ) -> Answered {
     let (read, wait_ms) = query.into_message()?;
     if wait_ms > 0 {
         in_flight.leave();
-        service::jobs::wait_for_end(&app, &call, id, Duration::from_millis(wait_ms)).await?;
+        service::ends::of_job(&app, &call, id, Duration::from_millis(wait_ms)).await?;
     }
     let job = service::jobs::read(&app, &call, id, read.into()).await?;
     problem::ok(&JobAnswer::from(job))

@@ -12,6 +12,7 @@ mod jobs;
 mod keys;
 mod leases;
 mod lifecycle;
+mod links;
 mod node;
 pub(crate) mod openapi;
 pub(super) mod pack;
@@ -21,7 +22,7 @@ mod quotas;
 mod runs;
 mod scaling;
 mod schedules;
-mod streams;
+pub(crate) mod streams;
 mod templates;
 mod webhooks;
 mod workflows;
@@ -49,8 +50,8 @@ use super::paths;
 use super::problem::Refused;
 use extract::no_front;
 
-/// All routes.
-pub(crate) fn router(app: Arc<App>) -> Router {
+/// All routes, with those of others that speak plain HTTP: they are guarded alike.
+pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
     let bare = Router::new()
         .route(paths::JOB_CANCEL, post(jobs::cancel))
         .route(paths::QUEUE_PAUSE, post(queues::pause))
@@ -73,6 +74,9 @@ pub(crate) fn router(app: Arc<App>) -> Router {
         .route(paths::JOURNALS, post(runs::journal))
         .route(paths::PARK, post(runs::park))
         .route(paths::JOB_CHILDREN, post(runs::spawn))
+        .route(paths::JOB_WORKFLOWS, post(runs::spawn_workflow))
+        .route(paths::JOB_ANSWER_LINK, post(links::to_answer))
+        .route(paths::JOB_STREAM_LINK, post(links::to_stream))
         .route(paths::JOB_JOURNAL, get(runs::read))
         .route(paths::JOB_SIGNAL, post(runs::signal))
         .route(paths::JOB_STREAM, post(streams::emit).get(streams::follow))
@@ -129,6 +133,7 @@ pub(crate) fn router(app: Arc<App>) -> Router {
         .route(paths::BACKUP, get(backup::take))
         .route(paths::RESTORE, post(backup::restore))
         .merge(timed)
+        .merge(others)
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(from_fn_with_state(app.clone(), guard))

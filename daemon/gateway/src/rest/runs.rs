@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use bravo_api::convert::runs as convert;
 use bravo_api::json::{
-    self, ChildrenAnswer, ChildrenBody, JobStateAnswer, JournalAnswer, JournalBody, JournalQuery, ListQuestionsQuery,
-    ParkBody, QuestionListAnswer, RawJson, RunsAnswer,
+    self, ChildWorkflowBody, ChildrenAnswer, ChildrenBody, JobStateAnswer, JournalAnswer, JournalBody, JournalQuery,
+    ListQuestionsQuery, ParkBody, QuestionListAnswer, RawJson, RunsAnswer, WorkflowStatusAnswer,
 };
 use bravo_api::proto;
 use bravo_model::Command;
@@ -66,6 +66,21 @@ pub(super) async fn spawn(State(app): State<Arc<App>>, call: Call, Job(id): Job,
     let keys = parsed.keys();
     let spawn = parsed.into_model(id)?;
     problem::ok(&ChildrenAnswer::new(keys, runs::spawn(&app, &call, id, spawn).await?))
+}
+
+/// Start a workflow as a child of a run.
+#[utoipa::path(
+    post,
+    path = paths::JOB_WORKFLOWS,
+    tag = "runs",
+    operation_id = "spawnWorkflow",
+    params(("id" = String, Path, description = "The run.")),
+    request_body = ChildWorkflowBody,
+    responses((status = 200, description = "The workflow of this key.", body = WorkflowStatusAnswer)),
+)]
+pub(super) async fn spawn_workflow(State(app): State<Arc<App>>, call: Call, Job(id): Job, body: Taken) -> Answered {
+    let request = json::parse::<ChildWorkflowBody>(&body.bytes)?.into_message(id);
+    problem::ok(&WorkflowStatusAnswer::from(runs::spawn_workflow(&app, &call, request).await?))
 }
 
 /// Tell a run something; it is kept until the run waits for it. The answer to a question is told like this, once.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::sse::{Event, Sse};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use bravo_api::json::{self, EmitAnswer, EmitBody, streamed_text};
 use bravo_api::proto::FollowResponse;
-use bravo_model::{Code, Refusal};
+use bravo_model::{Code, JobId, Refusal};
 use http::{HeaderMap, StatusCode};
 
 use super::extract::Job;
@@ -17,7 +17,7 @@ use crate::body::Taken;
 use crate::call::Call;
 use crate::front::InFlight;
 use crate::paths;
-use crate::problem::{self, Answered, Refused};
+use crate::problem::{self, Answered};
 use crate::service::streams::{self, Follow};
 
 /// Tell those who watch a run something. It is not kept for long: what counts goes into the journal.
@@ -52,12 +52,23 @@ pub(super) async fn follow(
     Job(id): Job,
     in_flight: InFlight,
     headers: HeaderMap,
-) -> Result<Response, Refused> {
+) -> Answered {
+    events(&app, &call, id, &in_flight, &headers).await
+}
+
+/// The stream of a run as server-sent events, from behind `Last-Event-ID`.
+pub(crate) async fn events(
+    app: &Arc<App>,
+    call: &Call,
+    id: JobId,
+    in_flight: &InFlight,
+    headers: &HeaderMap,
+) -> Answered {
     const LAST: &str = "Last-Event-ID";
     let invalid = |_| Refusal::new(Code::InvalidArgument, format!("{LAST}: not one of this stream"));
     let after = headers.get(LAST).filter(|value| !value.is_empty());
     let after = after.map(|value| value.to_str().map_err(invalid)).transpose()?;
-    let Some(follow) = Follow::start(&app, &call, id, (LAST, after)).await? else {
+    let Some(follow) = Follow::start(app, call, id, (LAST, after)).await? else {
         // Tells a browser's EventSource that there is nothing to come back for.
         return Ok(StatusCode::NO_CONTENT.into_response());
     };

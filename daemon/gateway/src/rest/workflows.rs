@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use bravo_api::convert::workflows::list_workflows;
 use bravo_api::json::{
     self, AddTasksBody, ListItemsQuery, ListWorkflowsQuery, RawJson, ReadQuery, StartWorkflowBody, TaskAnswer,
-    TaskItemListAnswer, WorkflowAnswer,
+    TaskItemListAnswer, WaitQuery, WorkflowAnswer,
 };
 use bravo_api::json::{WorkflowEventAnswer, WorkflowListAnswer, WorkflowStatusAnswer};
 use bravo_api::proto;
@@ -26,7 +26,7 @@ use crate::front::InFlight;
 use crate::paths;
 use crate::problem::{self, Answered, Refused};
 use crate::service::follow::Follow;
-use crate::service::workflows;
+use crate::service::{ends, workflows};
 
 /// Bytes of all results in one answer; each task is read alone with `getTask`.
 const RESULTS_BYTES_MAX: usize = 16 << 20;
@@ -53,22 +53,28 @@ pub(super) async fn start(State(app): State<Arc<App>>, call: Call, body: Taken) 
     Ok(response)
 }
 
-/// Read a workflow with its tasks.
+/// Read a workflow with its tasks, at once or when it is over.
 #[utoipa::path(
     get,
     path = paths::WORKFLOW,
     tag = "workflows",
     operation_id = "getWorkflow",
-    params(("id" = String, Path, description = "The workflow."), ReadQuery),
+    params(("id" = String, Path, description = "The workflow."), WaitQuery),
     responses((status = 200, description = "The workflow.", body = WorkflowAnswer)),
 )]
 pub(super) async fn read(
     State(app): State<Arc<App>>,
     call: Call,
+    in_flight: InFlight,
     Workflow(id): Workflow,
-    query: Asked<ReadQuery>,
+    Asked(query): Asked<WaitQuery>,
 ) -> Answered {
-    problem::ok(&WorkflowAnswer::whole(workflows::read(&app, &call, id, query.freshness()?, RESULTS_BYTES_MAX).await?))
+    let (read, wait_ms) = query.into_message()?;
+    if wait_ms > 0 {
+        in_flight.leave();
+        ends::of_workflow(&app, &call, id, Duration::from_millis(wait_ms)).await?;
+    }
+    problem::ok(&WorkflowAnswer::whole(workflows::read(&app, &call, id, read.into(), RESULTS_BYTES_MAX).await?))
 }
 
 /// List workflows, newest first; those that are parts of others are not among them.

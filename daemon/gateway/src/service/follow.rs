@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bravo_api::proto;
-use bravo_common::telemetry::events::RequestShed;
+use bravo_model::Refusal;
 use bravo_model::workflow::WorkflowId;
-use bravo_model::{Code, Refusal};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::workflows::{events_here, group};
@@ -34,10 +33,7 @@ pub(crate) struct Follow {
 impl Follow {
     /// From the event after a number on. Streams take a place among the calls that wait.
     pub(crate) fn start(app: &Arc<App>, caller: &Caller, id: WorkflowId, after: u32) -> Result<Self, Refusal> {
-        let place = app.waiting.clone().try_acquire_owned().map_err(|_| {
-            RequestShed { reason: "limits.waiting_leases_max" }.emit();
-            Refusal::retry_after(Code::Shed, "as many calls wait at this node as may", 1_000)
-        })?;
+        let place = app.place_to_wait()?;
         let since = tokio::time::Instant::now();
         Ok(Self {
             app: app.clone(),

@@ -7,6 +7,7 @@ use bravo_api::convert::leases::Item;
 use bravo_api::proto;
 use bravo_cluster::{Repeat, homes};
 use bravo_common::ids::partition_group;
+use bravo_common::telemetry::events::RunsAsked;
 use bravo_model::command::{Ack, Extend, Nack};
 use bravo_model::run::{Journal, Park, What};
 use bravo_model::{Code, Command, JobId, Name, Refusal, Reply, view};
@@ -37,6 +38,7 @@ pub(crate) async fn each<T: Part>(
     let proposals = parts.into_iter().map(|(partition, (places, items))| {
         let idempotency =
             if T::IS_REPEATABLE { call.idempotency("", digest, "") } else { Some(call.remembered("", digest)) };
+        T::count(&items);
         let envelope = call.envelope(idempotency, command(items));
         async move {
             let group = partition_group(partition);
@@ -92,7 +94,7 @@ pub(crate) async fn extend(
 }
 
 /// An item as a partition takes it.
-pub(crate) trait Part {
+pub(crate) trait Part: Sized {
     /// What became of it.
     type Result: Clone + Default + From<Code>;
 
@@ -101,6 +103,9 @@ pub(crate) trait Part {
 
     /// JSON texts in it.
     fn texts(&self) -> impl Iterator<Item = &[u8]>;
+
+    /// Tells telemetry of those that the state does not count.
+    fn count(_items: &[Self]) {}
 
     /// What a partition answers, or the answer if it is of another kind.
     fn results(reply: Reply) -> Result<Vec<Self::Result>, Reply>;
@@ -161,6 +166,10 @@ impl Part for Extend {
 impl Part for Journal {
     type Result = proto::RunResult;
 
+    fn count(items: &[Self]) {
+        RunsAsked { operation: "entry", count: items.iter().map(|journal| journal.entries.len()).sum() }.emit();
+    }
+
     fn texts(&self) -> impl Iterator<Item = &[u8]> {
         self.entries.iter().filter_map(|entry| match &entry.what {
             What::Value(payload) => payload.json.then_some(payload.bytes.as_ref()),
@@ -176,6 +185,10 @@ impl Part for Journal {
 
 impl Part for Park {
     type Result = proto::RunResult;
+
+    fn count(items: &[Self]) {
+        RunsAsked { operation: "park", count: items.len() }.emit();
+    }
 
     fn texts(&self) -> impl Iterator<Item = &[u8]> {
         let questions = self.waits.iter().filter_map(|wait| wait.question.as_ref());

@@ -1,16 +1,14 @@
 //! One job: read, why, cancel, retry.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use bravo_api::convert::{self, reads::Freshness};
 use bravo_api::proto;
 use bravo_cluster::protocol::{JobRead, LeasesLeft, Why, queries};
 use bravo_cluster::{Repeat, homes};
 use bravo_common::ids::{GroupId, partition_group};
-use bravo_common::telemetry::events::RequestShed;
 use bravo_model::run::Retry;
-use bravo_model::{Code, Command, JobId, JobState, Name, Refusal, Reply, view};
+use bravo_model::{Code, Command, JobId, JobState, Name, Refusal, Reply};
 
 use super::quotas::{self, Added};
 use super::reads::{Kind, read as read_group, read_shared};
@@ -126,30 +124,6 @@ fn digest(id: JobId, command: &Command) -> [u8; 16] {
     match command {
         Command::RetryFrom(Retry { from, .. }) => hash(&[id.to_string().as_bytes(), from.as_bytes()]),
         _ => hash(&[id.to_string().as_bytes()]),
-    }
-}
-
-/// Waits until this node's replica knows that the job is over, or for so long. Whoever asks reads it then.
-pub(crate) async fn wait_for_end(app: &Arc<App>, call: &Call, id: JobId, longest: Duration) -> Result<(), Refusal> {
-    let Ok(_place) = app.waiting.try_acquire() else {
-        RequestShed { reason: "limits.waiting_leases_max" }.emit();
-        return Err(Refusal::retry_after(Code::Shed, "as many calls wait at this node as may", 1_000));
-    };
-    let Some(group) = app.cluster.group(group(app, id)?) else { return Ok(()) };
-    let until = Instant::now() + longest;
-    let until = if call.timeout_given { until.min(call.deadline) } else { until };
-    let mut applied = group.replica.watch_applied();
-    loop {
-        applied.borrow_and_update();
-        let is_over = view::job(&*group.replica.state.read(), id.seq).is_some_and(|job| job.state.is_final());
-        if is_over {
-            return Ok(());
-        }
-        tokio::select! {
-            changed = applied.changed() => if changed.is_err() { return Ok(()) },
-            () = tokio::time::sleep_until(until.into()) => return Ok(()),
-            () = app.drain.cancelled() => return Ok(()),
-        }
     }
 }
 

@@ -4,6 +4,7 @@
 //! topped up from the other partitions if there is room.
 //! Acks may come with the call: a worker that does one job after the other needs no call for each of them.
 
+use std::iter::once;
 use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,11 +15,13 @@ use bravo_api::proto;
 use bravo_cluster::protocol::{Delivery, JournalRead};
 use bravo_common::telemetry::events::RequestShed;
 use bravo_model::command::{Lease, Sticky};
-use bravo_model::{Code, Command, Refusal};
+use bravo_model::{Code, Command, Name, Refusal};
 use bravo_services::dispatch::Sink;
 use bravo_services::dispatch::rendezvous::Slots;
 use bravo_services::dispatch::{Card, Described};
 use bravo_services::dispatch::{Credit, Dispatch, Profile, Taken, Undelivered, Waiter};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 
 use super::lease_again::Again;
@@ -87,8 +90,48 @@ pub(crate) fn taken(jobs: Undelivered) -> Vec<proto::LeasedJob> {
     jobs.take().into_iter().map(told).collect()
 }
 
-/// Jobs that are there, or come in time.
-async fn wait_for_jobs(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result<Undelivered, Refusal> {
+/// Jobs that are there, or come in time. With several queues the call stands in all their lines, and the first one that gives
+/// something ends the wait; what another one gives at that very moment goes back.
+async fn wait_for_jobs(app: &Arc<App>, call: &Call, mut wanted: LeaseCall) -> Result<Undelivered, Refusal> {
+    if wanted.other_queues.is_empty() {
+        return of_one_queue(app, call, wanted).await;
+    }
+    let queues: Vec<Name> = once(wanted.lease.queue.clone()).chain(mem::take(&mut wanted.other_queues)).collect();
+    let asking = |queue: &Name, lease: Lease, wait_ms| {
+        let lease = Lease { queue: queue.clone(), ..lease };
+        of_one_queue(app, call, LeaseCall { lease, wait_ms, ..wanted.clone() })
+    };
+    let mut leased = Undelivered::new(&app.dispatch);
+    for queue in &queues {
+        let Some(rest) = rest_of(&wanted.lease, &leased) else { break };
+        match asking(queue, rest, 0).await {
+            Ok(more) => leased.merge(more),
+            Err(refusal) if leased.is_empty() => return Err(refusal),
+            Err(_) => break,
+        }
+    }
+    if leased.is_empty() && wanted.wait_ms > 0 {
+        let mut waits = FuturesUnordered::new();
+        for queue in &queues {
+            waits.push(asking(queue, wanted.lease.clone(), wanted.wait_ms));
+        }
+        while leased.is_empty()
+            && let Some(given) = waits.next().await
+        {
+            leased = given?;
+        }
+    }
+    Ok(leased)
+}
+
+/// What a call has room for beside what it was given; none if it is full.
+fn rest_of(lease: &Lease, leased: &Undelivered) -> Option<Lease> {
+    let max = lease.max.saturating_sub(u32::try_from(leased.len()).unwrap_or(u32::MAX));
+    let bytes_max = leased.bytes_left(lease.bytes_max);
+    (max > 0 && bytes_max > 0).then(|| Lease { max, bytes_max, ..lease.clone() })
+}
+
+async fn of_one_queue(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result<Undelivered, Refusal> {
     let LeaseCall { mut lease, wait_ms, agent_type, capacity, weight, .. } = wanted;
     // A worker whose key is for one project gets nobody else's jobs.
     lease.project = call.caller.project.clone();
@@ -129,11 +172,8 @@ async fn wait_for_jobs(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result
     if app.door.holds(&app.cluster, &call.caller).is_err() {
         return Ok(Undelivered::new(&app.dispatch));
     }
-    let left = lease.max.saturating_sub(u32::try_from(leased.len()).unwrap_or(u32::MAX));
-    let bytes_max = leased.bytes_left(lease.bytes_max);
-    if left > 0
-        && bytes_max > 0
-        && let Ok(more) = app.dispatch.lease_now(&card, Lease { max: left, bytes_max, ..lease }, Some(partition)).await
+    if let Some(rest) = rest_of(&lease, &leased)
+        && let Ok(more) = app.dispatch.lease_now(&card, rest, Some(partition)).await
     {
         leased.merge(more);
     }

@@ -6,19 +6,23 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bravo_api::convert::reads::Freshness;
 use bravo_api::convert::{jobs as convert, runs};
-use bravo_api::proto;
+use bravo_api::template::refuses_answer;
+use bravo_api::{Rejection, proto};
 use bravo_cluster::Repeat;
 use bravo_cluster::protocol::{JournalRead, queries};
 use bravo_common::ids::partition_group;
-use bravo_model::run::{Spawn, Tell};
+use bravo_common::telemetry::events::RunsAsked;
+use bravo_model::audit::NewEntry;
+use bravo_model::run::{Spawn, SpawnWorkflow, Tell};
 use bravo_model::view::OpenQuestion;
-use bravo_model::{Code, Command, Job, JobId, Name, Refusal, Reply};
+use bravo_model::{Code, Command, Job, JobId, Name, Refusal, Reply, rules};
 use futures_util::future::join_all;
 
 use super::jobs::{group, no_job, state_of};
 use super::quotas::{self, Added};
 use super::reads::read as read_group;
-use super::wrong_reply;
+use super::templates::blocking;
+use super::{workflows, wrong_reply};
 use crate::app::App;
 use crate::call::{Call, hash};
 use crate::{canonical_json, depth};
@@ -38,6 +42,7 @@ pub(crate) async fn spawn(
     let project = record(app, call, id).await?.project;
     let bytes = spawn.jobs.iter().map(|child| child.job.payload.bytes.len() as u64).sum();
     let charged = quotas::take(app, [(&project, Added { jobs: spawn.jobs.len() as u64, bytes })])?;
+    RunsAsked { operation: "child", count: spawn.jobs.len() }.emit();
     let envelope = call.envelope(None, Command::Spawn(Box::new(spawn)));
     let reply = app.cluster.propose(group(app, id)?, &envelope, Repeat::Safe, call.deadline).await;
     match quotas::settle(app, charged, reply)? {
@@ -49,19 +54,70 @@ pub(crate) async fn spawn(
     }
 }
 
-/// Tells a run something.
+/// Starts a workflow as a child of a run, in the run's project.
+pub(crate) async fn spawn_workflow(
+    app: &Arc<App>,
+    call: &Call,
+    request: proto::SpawnWorkflowRequest,
+) -> Result<proto::WorkflowStatusResponse, Rejection> {
+    let proto::SpawnWorkflowRequest { id, lease_token: token, key, detached: is_detached, workflow } = request;
+    let id = convert::job_id(&id)?;
+    let project_id = record(app, call, id).await?.project.into();
+    let workflow =
+        workflows::prepare(app, call, proto::StartWorkflowRequest { project_id, ..workflow.unwrap_or_default() });
+    let (charged, workflow) = workflows::charged(app, workflow.await?).await?;
+    RunsAsked { operation: "child", count: 1 }.emit();
+    let spawn = SpawnWorkflow { seq: id.seq, token, key, is_detached, workflow };
+    let envelope = call.envelope(None, Command::SpawnWorkflow(Box::new(spawn)));
+    let reply = app.cluster.propose(group(app, id)?, &envelope, Repeat::Safe, call.deadline).await;
+    Ok(workflows::status_of(id.partition, &quotas::settle(app, charged, reply)?)?)
+}
+
+/// Tells a run something. The answer to an open question must fit its schema, and is noted in the audit log.
 pub(crate) async fn signal(
     app: &Arc<App>,
     call: &Call,
     (id, tell): (JobId, Tell),
 ) -> Result<proto::JobStateResponse, Refusal> {
     depth::check_text("payload", [tell.payload.as_ref()])?;
+    let asked = question(app, call, id, &tell.name, tell.wait).await?;
+    if let Some(schema) = asked.as_ref().map(|asked| asked.question().schema).filter(|schema| !schema.is_empty()) {
+        let answer = tell.payload.clone();
+        let wrong = blocking(move || refuses_answer(&schema, &answer)).await?;
+        if !wrong.is_empty() {
+            return Err(Rejection::invalid(wrong).refusal);
+        }
+    }
+    RunsAsked { operation: if asked.is_some() { "answer" } else { "signal" }, count: 1 }.emit();
     let body = hash(&[tell.name.as_bytes(), &canonical_json::digest(&tell.payload)]);
     let envelope = call.envelope(Some(call.remembered(&id.to_string(), body)), Command::Tell(tell));
     match app.cluster.propose(group(app, id)?, &envelope, Repeat::Never, call.deadline).await? {
-        Reply::State(state) => Ok(state_of(id, state)),
+        Reply::State(state) => {
+            if let Some(asked) = asked {
+                let (actor, target) = (call.caller.actor.as_ref().into(), format!("{id} {}", asked.name()));
+                app.audit.write_later(NewEntry { actor, action: "run.answer".into(), target, result: "ok".into() });
+            }
+            Ok(state_of(id, state))
+        }
         other => Err(wrong_reply(&other)),
     }
+}
+
+/// The open question of a run that a signal of this name answers; with a number, that of this wait alone.
+pub(crate) async fn question(
+    app: &Arc<App>,
+    call: &Call,
+    id: JobId,
+    name: &str,
+    wait: Option<u32>,
+) -> Result<Option<OpenQuestion>, Refusal> {
+    // Nodes of earlier versions do not know the query.
+    if app.cluster.rules() < rules::RUNS {
+        return Ok(None);
+    }
+    let query = queries::Question { seq: id.seq, name: name.into(), wait };
+    let found = app.cluster.read(group(app, id)?, query, call.deadline).await?;
+    Ok(found.into_iter().find(|asked| call.caller.sees(&asked.project)))
 }
 
 /// What a run has done, from a number on. A job that is none has done nothing that it wrote down.

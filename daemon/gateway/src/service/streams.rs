@@ -8,7 +8,6 @@ use bravo_api::proto::follow_response::Event;
 use bravo_api::proto::{self, FollowResponse};
 use bravo_cluster::Repeat;
 use bravo_cluster::protocol::{Emit, Emitted};
-use bravo_common::telemetry::events::RequestShed;
 use bravo_model::{Code, JobId, Refusal};
 use bravo_services::streams::{End, Heard, Watcher};
 use tokio::sync::OwnedSemaphorePermit;
@@ -75,10 +74,7 @@ impl Follow {
         if record(app, call, id).await?.state.is_final() && cursor != position {
             return Ok(None);
         }
-        let place = app.waiting.clone().try_acquire_owned().map_err(|_| {
-            RequestShed { reason: "limits.waiting_leases_max" }.emit();
-            Refusal::retry_after(Code::Shed, "as many calls wait at this node as may", 1_000)
-        })?;
+        let place = app.place_to_wait()?;
         let watcher = app.streams.watch(id, after)?;
         let (app, caller) = (app.clone(), call.caller.clone());
         Ok(Some(Self { app, caller, watcher, is_over: false, _place: place }))

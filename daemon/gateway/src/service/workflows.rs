@@ -31,7 +31,7 @@ use crate::rate::Charged;
 use crate::{canonical_json, depth};
 
 use start::added;
-pub(crate) use start::{prepare, start};
+pub(crate) use start::{charged, prepare, start};
 
 /// A workflow with all its tasks, and those of their results that have no more than `results_max` bytes together.
 pub(crate) async fn read(
@@ -299,7 +299,7 @@ impl Events {
     }
 }
 
-fn status_of(partition: u16, reply: &Reply) -> Changed {
+pub(super) fn status_of(partition: u16, reply: &Reply) -> Changed {
     match reply {
         Reply::Workflow { seq, status } => Ok(proto::WorkflowStatusResponse {
             id: WorkflowId { partition, seq: *seq }.to_string(),

@@ -30,9 +30,9 @@ const ANYBODY: Needs = (&ROLES, true);
 /// What the interface promises, written down apart from the program.
 fn needs(operation: &str) -> Needs {
     match operation {
-        "enqueue" | "cancelJob" | "retryJob" | "signalRun" => ENQUEUE,
-        "writeJournals" | "park" | "spawn" | "emit" => WORK,
-        "readJournal" | "listQuestions" | "followRun" => LOOK,
+        "enqueue" | "cancelJob" | "retryJob" | "signalRun" | "makeAnswerLink" => ENQUEUE,
+        "writeJournals" | "park" | "spawn" | "spawnWorkflow" | "emit" => WORK,
+        "readJournal" | "listQuestions" | "followRun" | "makeStreamLink" => LOOK,
         "startWorkflow" | "cancelWorkflow" | "pauseWorkflow" | "resumeWorkflow" | "retryWorkflow"
         | "signalWorkflow" | "deleteArtifact" => ENQUEUE,
         "ack" | "nack" | "extend" | "lease" | "addTasks" => WORK,
@@ -80,6 +80,9 @@ fn operation_of(method: &str) -> String {
         ("Runs", "ReadJournal") => "readJournal".into(),
         ("Runs", "ListQuestions") => "listQuestions".into(),
         ("Runs", "RetryFrom") => "retryJob".into(),
+        ("Runs", "SpawnWorkflow") => "spawnWorkflow".into(),
+        ("Runs", "MakeAnswerLink") => "makeAnswerLink".into(),
+        ("Runs", "MakeStreamLink") => "makeStreamLink".into(),
         ("Runs", "Park" | "Spawn") => verb.to_lowercase(),
         ("Streams", "Emit") => "emit".into(),
         ("Streams", "Follow") => "followRun".into(),

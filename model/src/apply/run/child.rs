@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::apply::{Answer, invalid};
-use crate::code::Refusal;
+use crate::code::{Code, Refusal};
 use crate::command::NewJob;
 use crate::job::{Job, JobState, Payload};
 use crate::limits;
@@ -14,12 +14,12 @@ use crate::run::ask::check_key;
 use crate::run::{Child, NewChild, NewEntry, On, Parent, Run, Spawn, Wait, What};
 use crate::state::State;
 use crate::table::{self, tag};
+use crate::txn::Key;
 
 impl State<'_> {
     /// Children live in their parent's partition, so that their ends and its waits meet in one command.
     pub(in crate::apply) fn spawn(&mut self, Spawn { seq, token, jobs }: Spawn) -> Answer {
-        let parent =
-            self.leased(seq, token).map_err(|code| Refusal::new(code, "the run is not held under this lease"))?;
+        let parent = self.held_parent(seq, token)?;
         let keys: BTreeSet<&str> = jobs.iter().map(|child| child.key.as_str()).collect();
         if keys.len() < jobs.len() || jobs.is_empty() {
             return invalid("jobs: one or more, each with a key of its own");
@@ -30,8 +30,10 @@ impl State<'_> {
         }
         let is_new = |child: &&NewChild| !self.txn.contains(&table::run::named(tag::CHILD, seq, &child.key));
         let new: Vec<NewJob> = jobs.iter().filter(is_new).map(|child| child.job.clone()).collect();
-        if run.children as usize + new.len() > limits::JOURNAL_ENTRIES_MAX {
-            return invalid(format!("a run has at most {} children", limits::JOURNAL_ENTRIES_MAX));
+        run.check_children(new.len())?;
+        let is_workflow = |key: &&str| self.child(seq, key).is_some_and(|child| child.is_workflow);
+        if let Some(key) = keys.into_iter().find(is_workflow) {
+            return Err(Refusal::new(Code::Conflict, format!("key: {key:?} is a workflow of this run")));
         }
         if !new.is_empty() {
             self.check_jobs(&new)?;
@@ -44,27 +46,44 @@ impl State<'_> {
         Ok(Reply::Enqueued(answers))
     }
 
+    pub(super) fn held_parent(&mut self, seq: u64, token: u64) -> Result<Job, Refusal> {
+        self.leased(seq, token).map_err(|code| Refusal::new(code, "the run is not held under this lease"))
+    }
+
+    pub(super) fn child(&self, parent: u64, key: &str) -> Option<Child> {
+        self.read(&table::run::named(tag::CHILD, parent, key))
+    }
+
+    /// Has parent and child know each other.
+    pub(super) fn adopt(&mut self, child: Child, parent: &Parent) {
+        self.put(table::run::named(tag::CHILD, parent.seq, &parent.key), &child);
+        self.put(child.parent_key(), parent);
+    }
+
     fn spawn_one(&mut self, parent: &Job, run: &Run, NewChild { key, is_detached, mut job }: NewChild) -> Enqueued {
-        let place = table::run::named(tag::CHILD, parent.seq, &key);
-        if let Some(Child { seq, .. }) = self.read(&place) {
+        if let Some(Child { seq, .. }) = self.child(parent.seq, &key) {
             // It may be forgotten by now; what it left is in the journal.
             let state = self.job(seq).map_or(JobState::Succeeded, |job| job.state);
             return Enqueued { seq, state, duplicate: true, eta: None };
         }
         job.project = parent.project.clone();
         let made = self.take_in(job);
-        self.put(place, &Child { seq: made.seq, after: run.last_entry });
-        self.put(table::by_seq(tag::PARENT, made.seq), &Parent { seq: parent.seq, key, is_detached });
+        let child = Child { seq: made.seq, after: run.last_entry, is_workflow: false };
+        self.adopt(child, &Parent { seq: parent.seq, key, is_detached });
         made
     }
 
     /// A child is over, or removed before it was: its parent's journal has an entry of it.
     pub(super) fn child_ended(&mut self, child: &Job) {
-        let place = table::by_seq(tag::PARENT, child.seq);
-        let Some(Parent { seq, key, .. }) = self.read(&place) else { return };
-        self.txn.delete(&place);
+        self.tell_parent(&table::by_seq(tag::PARENT, child.seq), |state| state.what_came_of(child));
+    }
+
+    /// Writes the end of a child into the journal of the parent that a row names, if there is such a row.
+    pub(super) fn tell_parent(&mut self, place: &Key, what: impl FnOnce(&Self) -> What) {
+        let Some(Parent { seq, key, .. }) = self.read(place) else { return };
+        self.txn.delete(place);
         let (Some(parent), Some(mut run)) = (self.job(seq), self.run_of(seq)) else { return };
-        let mut what = self.what_came_of(child);
+        let mut what = what(self);
         if run.check_room(0, what.bytes()).is_err() {
             what = failed("payload_too_large", "the journal of the parent has no room for its result");
         }
@@ -100,30 +119,52 @@ impl State<'_> {
 
     /// Cancels children of a cancelled run, a bounded number at a time; none: there are no more.
     pub(in crate::apply) fn children_due(&mut self, seq: u64) -> Option<()> {
-        let is_to_stop = |child: &u64| {
-            let parent: Option<Parent> = self.read(&table::by_seq(tag::PARENT, *child));
-            parent.is_some_and(|parent| !parent.is_detached)
-                && self.job(*child).is_some_and(|job| !job.state.is_final() && !job.cancel_requested)
+        let is_to_stop = |child: &Child| {
+            let is_asked = || self.job(child.seq).is_none_or(|job| job.cancel_requested);
+            self.read::<Parent>(&child.parent_key()).is_some_and(|parent| !parent.is_detached)
+                && (child.is_workflow || !is_asked())
         };
-        let children = self.rows_of::<Child>(tag::CHILD, seq).into_iter().map(|(_, child)| child.seq);
-        let mut open: Vec<u64> = children.filter(is_to_stop).take(limits::CHILDREN_CANCELLED_MAX + 1).collect();
-        let more = open.len() > limits::CHILDREN_CANCELLED_MAX;
-        open.truncate(limits::CHILDREN_CANCELLED_MAX);
+        let children = self.rows_of::<Child>(tag::CHILD, seq).into_iter().map(|(_, child)| child);
+        let open: Vec<Child> = children.filter(is_to_stop).take(limits::CHILDREN_CANCELLED_MAX + 1).collect();
+        let mut stopped = 0;
         for child in open {
-            // It is there, and not over.
-            let _ = self.cancel(child);
+            if stopped >= limits::CHILDREN_CANCELLED_MAX {
+                return Some(());
+            }
+            // It has a parent, so it is there and not over: nothing is refused.
+            if child.is_workflow {
+                stopped += self.workflow(child.seq).map_or(0, |workflow| workflow.running as usize);
+                let _ = self.cancel_workflow(child.seq);
+            } else {
+                let _ = self.cancel(child.seq);
+            }
+            stopped += 1;
         }
-        more.then_some(())
+        None
     }
 }
 
-fn failed(code: &str, detail: &str) -> What {
+impl Run {
+    /// Refuses more children than the journal has entries for.
+    pub(super) fn check_children(&self, more: usize) -> Result<(), Refusal> {
+        if self.children as usize + more > limits::JOURNAL_ENTRIES_MAX {
+            return invalid(format!("a run has at most {} children", limits::JOURNAL_ENTRIES_MAX));
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn check_child_key(key: &str) -> Result<(), Refusal> {
+    check_key(key).map_err(|code| Refusal::new(code, format!("key: 1 to {} bytes", limits::JOURNAL_KEY_BYTES_MAX)))
+}
+
+pub(super) fn failed(code: &str, detail: &str) -> What {
     What::Failed(serde_json::json!({ "code": code, "detail": detail }).to_string().into())
 }
 
 /// Keys that hold across a queue are kept at its home, which is elsewhere.
 fn check_child(NewChild { key, job, .. }: &NewChild) -> Result<(), Refusal> {
-    check_key(key).map_err(|code| Refusal::new(code, format!("key: 1 to {} bytes", limits::JOURNAL_KEY_BYTES_MAX)))?;
+    check_child_key(key)?;
     let held =
         [("unique_key", &job.unique_key), ("order_key", &job.order_key), ("concurrency_key", &job.concurrency_key)];
     match held.into_iter().find(|(_, key)| key.is_some()) {

@@ -36,7 +36,7 @@ impl State<'_> {
         self.count_bytes(&job.project, run.bytes, 0);
         for (_, child) in self.rows_of::<Child>(tag::CHILD, job.seq) {
             // It goes on, and nobody waits for it.
-            self.txn.delete(&table::by_seq(tag::PARENT, child.seq));
+            self.txn.delete(&child.parent_key());
         }
         for table in [tag::JOURNAL, tag::TOLD, tag::ASKED, tag::CHILD] {
             self.delete_all(&table::by_seq(table, job.seq));

@@ -8,6 +8,7 @@ mod park;
 mod retry;
 mod tell;
 mod waits;
+mod workflow;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;

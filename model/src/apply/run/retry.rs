@@ -32,7 +32,7 @@ impl State<'_> {
         for (key, child) in self.rows_of::<Child>(tag::CHILD, seq) {
             if child.after >= first.number || forgotten.contains(&key) {
                 self.txn.delete(&key);
-                self.txn.delete(&table::by_seq(tag::PARENT, child.seq));
+                self.txn.delete(&child.parent_key());
                 run.children = run.children.saturating_sub(1);
             }
         }

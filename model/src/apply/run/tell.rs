@@ -24,7 +24,14 @@ impl State<'_> {
             return Err(Refusal::new(Code::Conflict, format!("the job is {} already", job.state.as_str())));
         }
         let mut run = self.run_of(job.seq).unwrap_or_default();
-        let waits = |wait: &Wait| matches!(&wait.on, On::Signal(name) if *name == tell.name);
+        let waits = |wait: &Wait| {
+            matches!(&wait.on, On::Signal(name) if *name == tell.name)
+                && tell.wait.is_none_or(|number| number == wait.number)
+        };
+        if tell.wait.is_some() && !self.waits_of(job.seq).iter().any(waits) {
+            self.refuse_second_answer(&job, &tell.name)?;
+            return Err(Refusal::new(Code::Conflict, unwanted(&tell.name)));
+        }
         let wait = if run.is_parked { self.waits_of(job.seq).into_iter().find(waits) } else { None };
         if run.check_room(1, tell.payload.len()).is_err() {
             return Err(Refusal::new(Code::PayloadTooLarge, "the journal of the run has no room for it"));
@@ -41,7 +48,7 @@ impl State<'_> {
         Ok(Reply::State(self.job(job.seq).map_or(job.state, |job| job.state)))
     }
 
-    fn keep_signal(&mut self, job: &Job, run: &mut Run, Tell { seq, name, payload }: Tell) -> Result<(), Refusal> {
+    fn keep_signal(&mut self, job: &Job, run: &mut Run, Tell { seq, name, payload, .. }: Tell) -> Result<(), Refusal> {
         self.refuse_second_answer(job, &name)?;
         if run.signals >= limits::RUN_SIGNALS_MAX {
             let detail = format!("{} signals are kept already that the run did not take", limits::RUN_SIGNALS_MAX);
@@ -66,10 +73,14 @@ impl State<'_> {
                 answered(name, &signal.map(|signal| signal.payload).unwrap_or_default())
             }
             (None, Some(Entry { what: What::Value(answer), .. })) => answered(name, &answer.bytes),
-            (None, _) => format!("nobody waits for the answer to {name} any more"),
+            (None, _) => unwanted(name),
         };
         Err(Refusal::new(Code::Conflict, detail))
     }
+}
+
+fn unwanted(name: &str) -> String {
+    format!("nobody waits for the answer to {name} any more")
 }
 
 fn answered(name: &str, answer: &[u8]) -> String {
@@ -80,7 +91,7 @@ fn answered(name: &str, answer: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use crate::command::Command;
-    use crate::run::{NewWait, Retry};
+    use crate::run::{NewWait, Retry, Tell};
     use crate::testing::run::{gave, keys, question, said, signal};
     use crate::testing::{World, name, refusal};
     use crate::{Code, JobState, Reply, limits, view};
@@ -98,6 +109,20 @@ mod tests {
             assert_eq!(world.park(seq, vec![wait]).unwrap().entries[0].what, gave("", json).what);
         }
         assert!(world.park(seq, vec![NewWait { key: "c".into(), ..signal("s", None) }]).unwrap().is_parked);
+    }
+
+    #[test]
+    fn the_answer_to_one_wait_is_not_taken_for_that_to_a_later_one() {
+        let mut world = World::new();
+        let seq = world.leased(|_| {});
+        let answer = |wait| Command::Tell(Tell { seq, name: "ok".into(), payload: "1".into(), wait: Some(wait) });
+        assert_eq!(refusal(&world.ask(answer(1))), Some(Code::Conflict), "nothing is asked yet");
+        world.park(seq, vec![question("ok")]).unwrap();
+        assert_eq!(world.ask(answer(1)), Reply::State(JobState::Ready));
+        world.lease(1);
+        world.park(seq, vec![NewWait { key: "ok#2".into(), ..question("ok") }]).unwrap();
+        assert_eq!(refusal(&world.ask(answer(1))), Some(Code::Conflict));
+        assert_eq!(world.ask(answer(2)), Reply::State(JobState::Ready));
     }
 
     #[test]

@@ -225,17 +225,17 @@ impl State<'_> {
                 };
                 self.steps.push_back(Step::Ended(parent, ending));
             }
-            None => self.noted.push(Effect::WorkflowEnded {
-                status,
-                took_ms: now.saturating_sub(workflow.started_at),
-                template: workflow.template,
-            }),
+            None => {
+                self.workflow_child_ended(&workflow);
+                let took_ms = now.saturating_sub(workflow.started_at);
+                self.noted.push(Effect::WorkflowEnded { status, took_ms, template: workflow.template });
+            }
         }
     }
 
     /// All results of a workflow's tasks by their ids, null where there is none: what it gives to the one above, unless
     /// it is too much.
-    fn results(&self, workflow: &Workflow) -> Option<Bytes> {
+    pub(in crate::apply) fn results(&self, workflow: &Workflow) -> Option<Bytes> {
         let mut text = vec![b'{'];
         for task in 0..workflow.tasks {
             let at = TaskRef::whole(workflow.seq, task);

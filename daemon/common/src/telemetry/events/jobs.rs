@@ -9,6 +9,22 @@ use tracing::{debug, trace, warn};
 
 use crate::telemetry::{labels, metric};
 
+/// One call asked for something of runs.
+#[derive(Debug)]
+pub struct RunsAsked {
+    /// For what: `entry`, `park`, `child`, `signal` or `answer`.
+    pub operation: &'static str,
+    /// For how many of them.
+    pub count: usize,
+}
+
+impl RunsAsked {
+    /// Counts it.
+    pub fn emit(&self) {
+        counter!(metric::RUN_OPERATIONS, "operation" => self.operation).increment(self.count as u64);
+    }
+}
+
 /// Workers were given jobs of one queue, by the leader of their partition.
 #[derive(Debug)]
 pub struct JobsStarted<'a> {

@@ -64,7 +64,7 @@ pub(crate) async fn start(
 }
 
 /// Charges a workflow's project for what comes of it.
-async fn charged(app: &App, new: NewWorkflow) -> Result<(Charged, NewWorkflow), Refusal> {
+pub(crate) async fn charged(app: &App, new: NewWorkflow) -> Result<(Charged, NewWorkflow), Refusal> {
     let NewWorkflow { project, input, plan, .. } = &new;
     let mut added = added(app, project, &plan.tasks, input.clone()).await?;
     added.bytes += input.len() as u64 + cost::bytes(plan.on_failure.as_deref());
