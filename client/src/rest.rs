@@ -8,7 +8,7 @@ use bravo_api::{Code, Problem, Refusal};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Request, Response};
-use http_body_util::{BodyExt, Full};
+use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
@@ -33,12 +33,6 @@ impl Client {
                 Err(error) => tries.again(self, error).await?,
             }
         }
-    }
-
-    /// Sends JSON once, to any node.
-    pub(crate) async fn post(&self, at: &str, body: String) -> Result<Response<Body>, Error> {
-        let request = Request::post(at).header(CONTENT_TYPE, "application/json");
-        Ok(self.ask(request, Body::new(Full::<Bytes>::from(body)), &Moved::default()).await?.1)
     }
 
     /// One try at one node: its answer, if it is a success.

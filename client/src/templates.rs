@@ -2,6 +2,8 @@
 
 use bravo_api::proto;
 use bytes::Bytes;
+use serde::Serialize;
+use serde_json::json;
 
 use crate::client::Repeat;
 use crate::{Client, Error};
@@ -19,6 +21,20 @@ impl Client {
         let repeat = if expected.is_some() { Repeat::Unsent } else { Repeat::Always };
         let request = proto::PutTemplateRequest { name: name.into(), document: document.into(), expected };
         self.call(request, repeat, |link, request| async move { link.templates().put(request).await }).await
+    }
+
+    /// Makes a template of the [task](crate::WorkerBuilder::task) of a queue, by whose name workflows, schedules and agents
+    /// start it. `parameters` is the JSON Schema of the object that the task takes. It needs an administrator's key, and
+    /// repeating it changes nothing.
+    pub async fn register(&self, queue: &str, description: &str, parameters: &impl Serialize) -> Result<(), Error> {
+        let parameters =
+            serde_json::to_value(parameters).map_err(|error| Error::Invalid(format!("parameters: {error}")))?;
+        if parameters["type"] != "object" {
+            return Err(Error::Invalid(format!("{queue} is registered with the schema of the object that it takes")));
+        }
+        let task = json!({ "id": queue, "queue": queue, "input": "{{ input }}" });
+        let document = json!({ "description": description, "parameters": parameters, "tasks": [task] });
+        self.put_template(queue, document.to_string(), None).await.map(drop)
     }
 
     /// Reads one version of a template, the newest if none is named.

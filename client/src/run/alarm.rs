@@ -3,8 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
+
+/// Between two looks whether a clone of the waker is left: longer each time.
+const LOOK: Duration = Duration::from_millis(1);
+const LOOK_MAX: Duration = Duration::from_secs(1);
 
 /// What the code of a run is polled with.
 ///
@@ -64,6 +69,16 @@ impl Alarm {
         clones > 2 || self.bell.is_rung.load(Ordering::Acquire)
     }
 
+    /// Ready when nothing outside could wake the code any more. A channel wakes it first and drops its clone later, on another
+    /// thread. Nothing tells of that drop, so this looks again and again.
+    pub(super) async fn released(&self) {
+        let mut pause = LOOK;
+        while self.is_held() {
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(LOOK_MAX);
+        }
+    }
+
     /// Ready when it has rung.
     pub(super) async fn rung(&self) {
         std::future::poll_fn(|context: &mut Context<'_>| {
@@ -87,5 +102,13 @@ mod tests {
         socket.wake();
         assert!(alarm.is_held(), "it has not been looked at yet");
         assert!(alarm.take() && !alarm.take() && !alarm.is_held());
+    }
+
+    #[tokio::test]
+    async fn a_clone_that_is_dropped_without_a_wake_is_noticed() {
+        let alarm = Alarm::new();
+        let channel = alarm.waker().clone();
+        tokio::join!(alarm.released(), async { drop(channel) });
+        assert!(!alarm.is_held());
     }
 }

@@ -41,9 +41,18 @@ pub(super) struct Place {
 impl Place {
     /// That of the next call with this name.
     pub(super) fn next(run: &Inner, name: &str) -> Self {
+        Self::labelled(run, name, || name.to_owned())
+    }
+
+    /// The same where the name has a digest: `label` says to people what is called, if a test asks.
+    pub(super) fn labelled(run: &Inner, name: &str, label: impl FnOnce() -> String) -> Self {
         let step = Scope::present().step;
         let key = run.state.lock().names.next(&step, name);
-        Self { step, key }
+        let place = Self { step, key };
+        if let Some(replays) = &run.exchange.replays {
+            replays.reach(run.job.id(), place.clone(), &label());
+        }
+        place
     }
 }
 

@@ -28,6 +28,14 @@ impl Client {
         Ok(self.call(children, Repeat::Always, send).await?.jobs)
     }
 
+    /// Tells those who watch a run up to 1,000 events, under the run's lease.
+    pub async fn emit(&self, id: &str, lease_token: u64, events: Vec<proto::Emitted>) -> Result<(), Error> {
+        let idempotency_key = uuid::Uuid::new_v4().to_string();
+        let request = proto::EmitRequest { id: id.into(), lease_token, events, idempotency_key };
+        let send = |link: Link, request| async move { link.streams().emit(request).await };
+        self.call(request, Repeat::Always, send).await.map(drop)
+    }
+
     /// Tells a run something that it waits for, or will, as JSON text of up to 256 KiB: the answer to a question, too.
     pub async fn signal_run(
         &self,

@@ -64,12 +64,14 @@ impl Children {
 
 impl Inner {
     /// Has a job done that leaves its end in the journal: its id, which is the same in a replay.
-    async fn start(&self, place: &Place, job: proto::NewJob, detached: bool) -> Result<String, Failure> {
+    async fn start(&self, place: &Place, mut job: proto::NewJob, detached: bool) -> Result<String, Failure> {
         let children = self.children.get_or_init(|| Children::new(self));
         if let Some(id) = children.known.lock().get(&place.key) {
             return Ok(id.clone());
         }
         self.ready(&place.step).await?;
+        let path = || self.path(&format!("{}/~arguments", place.key));
+        self.exchange.client.fit_payload(self.job.project(), path, &mut job).await?;
         let id = match children.batch.send(proto::NewChild { key: place.key.clone(), detached, job: Some(job) }).await {
             Ok(id) => id,
             Err(Error::Refused(refusal)) if refusal.code.as_str() == "lease_lost" => {
@@ -102,18 +104,19 @@ impl Inner {
             }
             let wait = proto::Wait { on: Some(proto::wait::On::Child(true)), ..Default::default() };
             let entry = self.wait(&key, Expected { wait, end: None }).await;
-            self.value(entry).await
+            self.result(entry).await
         };
         Call::new(self, place, work.boxed())
     }
 }
 
-/// What a job is called in the journal of the run that starts it.
-fn name_of(job: &proto::NewJob) -> String {
+/// Where a job belongs in the journal of the run that starts it.
+fn place_of(run: &Inner, job: &proto::NewJob) -> Place {
     let payload = job.payload.as_ref().map_or(Bytes::from_static(b"null"), |payload| payload.data.clone());
     let arguments: Option<serde_json::Value> = serde_json::from_slice(&payload).ok();
     let name = arguments.and_then(|arguments| named(&job.queue, &arguments).ok());
-    name.unwrap_or_else(|| format!("{}:{}", job.queue, digest(&String::from_utf8_lossy(&payload))))
+    let name = name.unwrap_or_else(|| format!("{}:{}", job.queue, digest(&String::from_utf8_lossy(&payload))));
+    Place::labelled(run, &name, || format!("{}({}) on a worker", job.queue, String::from_utf8_lossy(&payload)))
 }
 
 /// A run that another one started, and that goes on whatever becomes of that one.
@@ -155,13 +158,13 @@ impl RunContext {
 
     /// The same for a job with options of its own. It belongs to this run's project.
     pub fn run_job<'a, T: DeserializeOwned + Send + 'a>(&'a self, job: NewJob) -> Call<'a, T> {
-        let place = Place::next(&self.0, &name_of(&job.0));
+        let place = place_of(&self.0, &job.0);
         self.0.end_of(place, Some(job.0))
     }
 
     /// Starts a job that goes on whatever becomes of this run. A replay finds it again.
     pub async fn spawn(&self, job: NewJob) -> Result<Child, Failure> {
-        let place = Place::next(&self.0, &name_of(&job.0));
+        let place = place_of(&self.0, &job.0);
         let start = self.0.start(&place, job.0, true);
         let id = Call::new(&self.0, place.clone(), start.boxed()).await?;
         Ok(Child { run: self.clone(), place, id })

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bravo_api::proto;
+use bravo_api::{limits, proto};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -41,7 +41,9 @@ impl RunContext {
         F: FnMut() -> R + Send + 'a,
         R: Future<Output = Result<T, Failure>> + Send + 'a,
     {
-        Step::new(&self.0, named(name, args), work)
+        let label = || format!("{name}({})", serde_json::to_string(args).unwrap_or_default());
+        let place = named(name, args).map(|name| Place::labelled(&self.0, &name, label));
+        Step::new(&self.0, place.map_err(|error| format!("arguments: {error}")), work)
     }
 
     /// Waits for a time: for days if need be, without holding a worker.
@@ -61,9 +63,15 @@ impl RunContext {
         Wait::new(&self.0, "signal", name, None)
     }
 
-    /// Tells something to those who watch the run. It is not kept, and a step that is done again tells it again.
+    /// Tells up to 256 KiB to those who [watch](crate::Run::stream) the run. It is not kept, and a step that is done again
+    /// tells it again.
     pub async fn emit(&self, data: &(impl Serialize + ?Sized)) -> Result<(), Failure> {
-        self.0.told.tell(Scope::present(), serde_json::to_value(data)?).await;
+        let text = serde_json::to_vec(data)?;
+        if text.len() > limits::EMITTED_BYTES_MAX {
+            let most = limits::EMITTED_BYTES_MAX;
+            return Err(Failure::new(format!("an event has {} bytes, and {most} are the most", text.len())).dead());
+        }
+        self.0.told.tell(Scope::present(), text.into()).await;
         Ok(())
     }
 

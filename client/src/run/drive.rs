@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bravo_api::proto;
 use futures_util::future::BoxFuture;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::exchange::Exchange;
 use super::inner::Inner;
@@ -30,6 +30,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const PATIENCE_SHORT: Duration = Duration::from_secs(1);
 /// Until a run comes back whose journal could not be read.
 const AGAIN: Duration = Duration::from_secs(1);
+/// How long a replay waits for the call that wrote a step to let go of the code's waker.
+const RELEASE: Duration = Duration::from_millis(20);
 /// Entries that the code hears of before other tasks have their turn.
 const AT_ONCE: u32 = 64;
 
@@ -37,17 +39,27 @@ type Code = BoxFuture<'static, Result<Output, Failure>>;
 
 /// Does a job as a run, to its end or until it is parked.
 pub(crate) async fn execute(job: JobContext, exchange: Arc<Exchange>, task: &Task) -> Ended {
-    let run = match Inner::open(job.clone(), exchange).await {
-        Ok(run) => Arc::new(run),
-        Err(error) => return Ended::Done(Err(Failure::not_now(format!("its journal: {error}"), AGAIN))),
-    };
-    // Tasks that the code left behind hear that it is over, also if this here is dropped.
-    let _over = Over(run.clone());
-    let mut code = task(RunContext(run.clone()));
-    tokio::select! {
-        biased;
-        () = job.lost() => Ended::Gone,
-        ended = run.drive(&mut code) => ended,
+    let mut journal = job.take_journal().unwrap_or_default();
+    loop {
+        let run = match Inner::open(job.clone(), exchange.clone(), journal).await {
+            Ok(run) => Arc::new(run),
+            Err(error) => return Ended::Done(Err(Failure::not_now(format!("its journal: {error}"), AGAIN))),
+        };
+        if let Some(replays) = &exchange.replays {
+            replays.begin(job.id());
+        }
+        // Tasks that the code left behind hear that it is over, also if this here is dropped.
+        let _over = Over(run.clone());
+        let mut code = task(RunContext(run.clone()));
+        let ended = tokio::select! {
+            biased;
+            () = job.lost() => Some(Ended::Gone),
+            ended = run.drive(&mut code) => ended,
+        };
+        if let Some(ended) = ended {
+            return ended;
+        }
+        journal = proto::JournalPart { entries: Vec::new(), next: Some(0) };
     }
 }
 
@@ -61,17 +73,22 @@ impl Drop for Over {
 }
 
 impl Inner {
-    async fn drive(&self, code: &mut Code) -> Ended {
+    /// How the lease ends; none: a test has the code begin anew under the same lease.
+    async fn drive(&self, code: &mut Code) -> Option<Ended> {
         let mut heard = 0;
         loop {
             self.alarm.take();
             let polled = code.as_mut().poll(&mut Context::from_waker(self.alarm.waker()));
             if let Poll::Ready(outcome) = polled {
                 self.told.end().await;
-                return Ended::Done(outcome);
+                return self.returned(outcome);
             }
             if let Some(end) = self.state.lock().end.clone() {
-                return end.into();
+                return Some(end.into());
+            }
+            if self.is_replayed_now().await {
+                self.told.end().await;
+                return self.check_replay().err().map(Ended::from);
             }
             if self.state.lock().deliver() {
                 heard += 1;
@@ -83,15 +100,41 @@ impl Inner {
             if self.is_cancelled() {
                 let why = self.job.cancellation();
                 if why.release || !self.state.lock().cleans_up {
-                    return Ended::Done(Err(why));
+                    return Some(Ended::Done(Err(why)));
                 }
                 self.state.lock().cancel();
                 continue;
             }
             if let Err(ended) = self.wait_for_more(Instant::now()).await {
-                return ended;
+                return Some(ended);
             }
         }
+    }
+
+    /// What follows when the code has returned. A test replays it once more, unless it has done nothing new.
+    fn returned(&self, outcome: Result<Output, Failure>) -> Option<Ended> {
+        if let (Some(replays), Ok(_)) = (&self.exchange.replays, &outcome) {
+            if let Err(end) = self.check_replay() {
+                return Some(end.into());
+            }
+            if replays.is_due(self.job.id()) {
+                return None;
+            }
+            replays.end(self.job.id());
+        }
+        Some(Ended::Done(outcome))
+    }
+
+    /// Whether a test has the code begin anew: it has finished a step, and works on nothing beside it.
+    async fn is_replayed_now(&self) -> bool {
+        let is_due = self.exchange.replays.as_ref().is_some_and(|replays| replays.is_due(self.job.id()));
+        is_due && self.state.lock().is_between_steps() && timeout(RELEASE, self.alarm.released()).await.is_ok()
+    }
+
+    /// Ends a run that a test replays, if it has taken another way than before.
+    fn check_replay(&self) -> Result<(), End> {
+        let Some(replays) = &self.exchange.replays else { return Ok(()) };
+        replays.difference(self.job.id(), &self.state.lock()).map_or(Ok(()), |why| Err(End::Refused(why)))
     }
 
     /// Whether the run is cancelled, and the code does not know.
@@ -123,6 +166,7 @@ impl Inner {
                 tokio::task::yield_now().await;
                 return Ok(());
             }
+            () = self.alarm.released(), if is_held && patience.is_some() => return Ok(()),
             () = self.job.cancelled(), if !self.state.lock().is_cancelled => return Ok(()),
             () = sleep_until(until.unwrap_or(polled)), if until.is_some() => (),
         }
@@ -138,6 +182,9 @@ impl Inner {
 
     /// Gives the lease back, unless something is there already that the code waits for.
     async fn park(&self) -> Result<(), Ended> {
+        self.check_replay()?;
+        // The cluster takes events only under the lease.
+        self.told.end().await;
         self.job.leave(true);
         loop {
             let park = {

@@ -6,6 +6,7 @@ use bravo_api::proto;
 use futures_util::FutureExt;
 
 use super::batch::Batch;
+use super::replays::Replays;
 use crate::Client;
 
 /// A run that waits for less than this keeps its worker.
@@ -18,11 +19,13 @@ pub(crate) struct Exchange {
     pub(super) parks: Batch<proto::Park, proto::RunResult>,
     /// How long a run may wait for a time before it gives its lease back.
     pub(super) hold: Duration,
+    /// Only where a test has runs replayed.
+    pub(super) replays: Option<Replays>,
 }
 
 impl Exchange {
     /// Runs keep their worker while they wait for a time that ends soon: within `hold`, or a second.
-    pub(crate) fn new(client: &Client, hold: Option<Duration>) -> Self {
+    pub(crate) fn new(client: &Client, hold: Option<Duration>, replays: bool) -> Self {
         let (journals, parks) = (client.clone(), client.clone());
         Self {
             client: client.clone(),
@@ -35,6 +38,7 @@ impl Exchange {
                 async move { client.park(items).await }.boxed()
             }),
             hold: hold.unwrap_or(HOLD),
+            replays: replays.then(Replays::default),
         }
     }
 }

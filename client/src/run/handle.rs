@@ -7,11 +7,14 @@ use bravo_api::{Code, proto};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::RunStream;
 use crate::rest::{encoded, json};
 use crate::{Client, Error, NewJob};
 
 /// How long a node may hold a question for the end of a run.
 const WAIT: Duration = Duration::from_secs(10);
+/// The project of a job that names none.
+const PROJECT: &str = "default";
 
 /// A handle to a run, or to any other job; cheap to clone.
 #[derive(Clone)]
@@ -39,10 +42,18 @@ pub enum RunError {
 }
 
 impl Client {
-    /// Enqueues a run with these arguments.
+    /// Enqueues a run with these arguments, of any size.
     pub async fn start(&self, queue: &str, args: &(impl Serialize + ?Sized)) -> Result<Run, Error> {
         let text = serde_json::to_vec(args).map_err(|error| Error::Invalid(format!("arguments: {error}")))?;
-        let jobs = self.enqueue(vec![NewJob::new(queue).json_text(text)], None).await?;
+        self.start_job(NewJob::new(queue).json_text(text)).await
+    }
+
+    /// The same for a job with options. JSON above 1 MiB is kept as an artifact of the job's project, so a caller whose key
+    /// is for one project names that one.
+    pub async fn start_job(&self, mut job: NewJob) -> Result<Run, Error> {
+        let project = if job.0.project_id.is_empty() { PROJECT.to_owned() } else { job.0.project_id.clone() };
+        self.fit_payload(&project, || format!("arguments/{}", uuid::Uuid::new_v4()), &mut job.0).await?;
+        let jobs = self.enqueue(vec![job], None).await?;
         let job = jobs.into_iter().next().ok_or_else(|| Error::Broken("the answer has no job".into()))?;
         Ok(self.run(job.id))
     }
@@ -65,6 +76,7 @@ impl Run {
         match proto::JobState::from(job.state.0) {
             proto::JobState::Succeeded => {
                 let text = job.result.map_or_else(|| "null".into(), |result| result.0);
+                let text = self.client.whole(&job.project_id, text).await?;
                 serde_json::from_slice(&text).map_err(|error| RunError::Unexpected(error.to_string()))
             }
             proto::JobState::Cancelled => Err(RunError::Cancelled),
@@ -84,6 +96,11 @@ impl Run {
         }
     }
 
+    /// What it [emits](crate::RunContext::emit) until it is over, beginning with what the cluster still has of that.
+    pub fn stream(&self) -> RunStream {
+        RunStream::new(&self.client, &self.id)
+    }
+
     /// Answers a question; [`Code::Conflict`] if somebody did before.
     pub async fn answer(&self, name: &str, answer: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         self.signal(name, answer).await
@@ -101,5 +118,15 @@ impl Run {
             Err(Error::Refused(refusal)) if refusal.code == Code::Conflict => Ok(()),
             other => other.map(drop),
         }
+    }
+
+    /// Puts it back if it is dead or cancelled. Its finished steps stay done.
+    pub async fn retry(&self) -> Result<(), Error> {
+        self.client.retry_job(&self.id).await.map(drop)
+    }
+
+    /// The same, but the step with this key and all later ones are done again. `bravo run show` lists the keys.
+    pub async fn retry_from(&self, key: &str) -> Result<(), Error> {
+        self.client.retry_run_from(&self.id, key).await.map(drop)
     }
 }

@@ -47,9 +47,13 @@ impl Drop for Busy<'_> {
 }
 
 impl Inner {
-    /// Reads what the lease had no room for.
-    pub(super) async fn open(job: JobContext, exchange: Arc<Exchange>) -> Result<Self, Error> {
-        let (mut state, mut part) = (State::default(), job.take_journal().unwrap_or_default());
+    /// Reads the journal, of which this is the first part.
+    pub(super) async fn open(
+        job: JobContext,
+        exchange: Arc<Exchange>,
+        mut part: proto::JournalPart,
+    ) -> Result<Self, Error> {
+        let mut state = State::default();
         loop {
             state.add(part.entries);
             let Some(next) = part.next else { break };

@@ -20,8 +20,10 @@ mod exchange;
 mod handle;
 mod inner;
 mod key;
+mod replays;
 mod state;
 mod step;
+mod stream;
 mod told;
 mod value;
 mod wait;
@@ -37,6 +39,7 @@ pub(crate) use drive::execute;
 pub(crate) use exchange::Exchange;
 pub use handle::{Run, RunError};
 pub use step::Step;
+pub use stream::{Emitted, RunStream};
 pub use wait::Wait;
 
 use crate::{Failure, Output};

@@ -199,6 +199,19 @@ impl State {
         self.calls > 0 || !self.attempts.iter().all(waits)
     }
 
+    /// Whether the function of a step is under way.
+    pub(super) fn is_under_way(&self, step: &str) -> bool {
+        self.attempts.iter().any(|key| key == step)
+    }
+
+    /// Whether the code could begin anew without harm: it has heard of all older entries and would hear of the newest one
+    /// next, and no step is under way that must not be done twice.
+    pub(super) fn is_between_steps(&self) -> bool {
+        let is_once = |step: &String| self.entries.get(step).is_some_and(is_open);
+        let is_newest = self.asked.first_key_value().is_some_and(|((number, _), _)| *number == self.last);
+        is_newest && self.notes.is_empty() && !self.attempts.iter().any(is_once)
+    }
+
     /// Whether something else than the run polls its calls.
     pub(super) fn has_strangers(&self) -> bool {
         self.waits.values().any(|open| open.waker.is_some())

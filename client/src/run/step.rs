@@ -44,12 +44,11 @@ struct Options {
 }
 
 impl<'a, T> Step<'a, T> {
-    pub(super) fn new<F, R>(run: &'a Inner, name: Result<String, serde_json::Error>, mut work: F) -> Self
+    pub(super) fn new<F, R>(run: &'a Inner, place: Result<Place, String>, mut work: F) -> Self
     where
         F: FnMut() -> R + Send + 'a,
         R: Future<Output = Result<T, Failure>> + Send + 'a,
     {
-        let place = name.map(|name| Place::next(run, &name)).map_err(|error| format!("arguments: {error}"));
         let work: Work<'a, T> = Box::new(move || work().boxed());
         Self { run, place, work: Some(work), options: Options::default(), call: None }
     }
@@ -110,6 +109,9 @@ async fn done<'a, T: Serialize + DeserializeOwned>(
         let what = Some(run.keep(&place.key, text).await?);
         let took_ms = Some(u32::try_from(took.as_millis()).unwrap_or(u32::MAX));
         run.write(vec![proto::JournalEntry { key: place.key.clone(), took_ms, what, ..Default::default() }]).await?;
+        if let Some(replays) = &run.exchange.replays {
+            replays.finish(run.job.id(), &place.key);
+        }
     }
     let entry = run.entry(&place.key).await;
     run.value(entry).await

@@ -4,32 +4,35 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bravo_api::{limits, proto};
+use bytes::Bytes;
 use parking_lot::Mutex;
-use serde_json::{Value, json};
+use prost::Message;
+use proto::emitted::What;
 use tokio::sync::Notify;
 
 use super::call::Scope;
 use crate::net::background;
-use crate::rest::encoded;
 use crate::{Client, JobContext};
 
 /// Events that may be on their way before the code waits.
 const AHEAD_MAX: usize = 1_000;
+/// Bytes of one call. Any single event has fewer.
+const CALL_BYTES_MAX: usize = 1 << 20;
 /// How long the end of a run waits for its last events.
 const LAST: Duration = Duration::from_secs(5);
 
 /// Events of one run on their way. They may be lost: the journal has what counts.
 pub(super) struct Told {
     client: Client,
-    path: String,
-    lease_token: u64,
+    job: JobContext,
     events: Mutex<Events>,
     sent: Notify,
 }
 
 #[derive(Default)]
 struct Events {
-    waiting: Vec<Value>,
+    waiting: Vec<proto::Emitted>,
     is_sending: bool,
     /// The last attempts of steps that told something.
     attempts: HashMap<String, u64>,
@@ -37,19 +40,19 @@ struct Events {
 
 impl Told {
     pub(super) fn new(client: &Client, job: &JobContext) -> Self {
-        let path = format!("/api/v1/jobs/{}/stream", encoded(job.id()));
-        let (events, sent) = (Mutex::default(), Notify::new());
-        Self { client: client.clone(), path, lease_token: job.lease_token(), events, sent }
+        Self { client: client.clone(), job: job.clone(), events: Mutex::default(), sent: Notify::new() }
     }
 
-    /// Sends it soon. Each attempt begins with a word that what came before it does not count.
-    pub(super) async fn tell(self: &Arc<Self>, Scope { step, attempt }: Scope, data: Value) {
+    /// Sends JSON soon. Each attempt begins with a word that what came before it does not count.
+    pub(super) async fn tell(self: &Arc<Self>, Scope { step, attempt }: Scope, text: Bytes) {
+        // The cluster takes no event without a step, so the run's own code goes by the name of its queue.
+        let step = if step.is_empty() { self.job.queue().to_owned() } else { step };
         {
             let mut events = self.events.lock();
             if events.attempts.insert(step.clone(), attempt) != Some(attempt) {
-                events.waiting.push(json!({ "step": step, "reset": true }));
+                events.waiting.push(proto::Emitted { step: step.clone(), what: Some(What::Reset(true)) });
             }
-            events.waiting.push(json!({ "step": step, "data": data }));
+            events.waiting.push(proto::Emitted { step, what: Some(What::Data(text)) });
             if !std::mem::replace(&mut events.is_sending, true) {
                 background::spawn(self.clone().send());
             }
@@ -75,21 +78,29 @@ impl Told {
 
     async fn send(self: Arc<Self>) {
         loop {
-            let events = std::mem::take(&mut self.events.lock().waiting);
+            let events = self.events.lock().take();
             self.sent.notify_waiters();
-            if !events.is_empty() {
-                let body = json!({ "lease_token": self.lease_token, "events": events }).to_string();
-                if let Err(error) = self.client.post(&self.path, body).await {
-                    tracing::info!(%error, events = events.len(), "what a run told is lost");
-                }
-                continue;
-            }
-            let mut events = self.events.lock();
-            if events.waiting.is_empty() {
-                events.is_sending = false;
-                self.sent.notify_waiters();
+            let count = events.len();
+            if count == 0 {
                 return;
             }
+            if let Err(error) = self.client.emit(self.job.id(), self.job.lease_token(), events).await {
+                tracing::info!(%error, events = count, "what a run told is lost");
+            }
         }
+    }
+}
+
+impl Events {
+    /// As many as one call has room for. If there are none, the sending is over.
+    fn take(&mut self) -> Vec<proto::Emitted> {
+        let mut bytes = 0;
+        let fitting = self.waiting.iter().take(limits::EMITTED_MAX).take_while(|event| {
+            bytes += event.encoded_len();
+            bytes <= CALL_BYTES_MAX
+        });
+        let count = fitting.count();
+        self.is_sending = count > 0;
+        self.waiting.drain(..count).collect()
     }
 }

@@ -7,15 +7,14 @@ use serde::de::DeserializeOwned;
 use serde::de::value::{Error as Unreadable, SeqDeserializer};
 use serde::{Deserialize, Serialize};
 
+use super::RunContext;
 use super::inner::Inner;
 use super::key::digest;
 use super::state::CANCELLED;
-use crate::Failure;
+use crate::{Failure, Output};
 
 /// The largest value that the journal itself has.
 const KEPT_BYTES_MAX: usize = 200 << 10;
-/// The largest one that is read back into memory.
-const READ_BYTES_MAX: usize = 1 << 30;
 
 /// A failure as the journal has it: a step's, or with a code a child's.
 #[derive(Serialize, Deserialize)]
@@ -51,10 +50,20 @@ impl Inner {
         if text.len() <= KEPT_BYTES_MAX {
             return Ok(What::Value(proto::Payload { data: text.into(), json: true }));
         }
-        let path = format!("runs/{}/{}", self.job.id(), digest(key));
-        let client = &self.exchange.client;
-        let kept = client.put_artifact(self.job.project(), &path, text, Some("application/json")).await?;
-        Ok(What::Artifact(proto::KeptValue { path, version: kept.version }))
+        Ok(What::Artifact(self.exchange.client.store(self.job.project(), self.path(key), text.into()).await?))
+    }
+
+    /// The path of an artifact that belongs to a key.
+    pub(super) fn path(&self, key: &str) -> String {
+        format!("runs/{}/{}", self.job.id(), digest(key))
+    }
+
+    /// What a child gave. It keeps a large result as an artifact, and the journal has only the name then.
+    pub(super) async fn result<T: DeserializeOwned>(&self, mut entry: proto::JournalEntry) -> Result<T, Failure> {
+        if let Some(What::Value(proto::Payload { data, json: true })) = &mut entry.what {
+            *data = self.exchange.client.whole(self.job.project(), data.clone()).await?;
+        }
+        self.value(entry).await
     }
 
     /// What an entry stands for.
@@ -67,13 +76,32 @@ impl Inner {
                     .map_err(|error| unreadable(&entry.key, &error));
             }
             Some(What::Value(payload)) => payload.data,
-            Some(What::Artifact(proto::KeptValue { path, version })) => {
-                let client = &self.exchange.client;
-                client.artifact(self.job.project(), &path, Some(version)).await?.bytes(READ_BYTES_MAX).await?
-            }
+            Some(What::Artifact(kept)) => self.exchange.client.load(self.job.project(), &kept).await?,
             Some(What::Began(_) | What::TimedOut(_)) | None => Bytes::from_static(b"null"),
         };
         serde_json::from_slice(&text).map_err(|error| unreadable(&entry.key, &error))
+    }
+}
+
+impl RunContext {
+    /// The payload as the argument of the run's function. Other languages send a list of arguments.
+    pub(crate) async fn argument<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        let Inner { job, exchange, .. } = &*self.0;
+        let text = exchange.client.whole(job.project(), job.shared_payload()).await?;
+        let argument = serde_json::from_slice(&text).or_else(|error| {
+            match serde_json::from_slice::<[serde_json::Value; 1]>(&text) {
+                Ok([argument]) => serde_json::from_value(argument),
+                Err(_) => Err(error),
+            }
+        });
+        argument.map_err(|error| Failure::new(format!("payload: {error}")).dead())
+    }
+
+    /// What the job has of the JSON that the run's function returned.
+    pub(crate) async fn output(&self, text: Vec<u8>) -> Result<Output, Failure> {
+        let Inner { job, exchange, .. } = &*self.0;
+        let path = || format!("runs/{}/result", job.id());
+        Ok(Output::json_text(exchange.client.fitted(job.project(), path, text.into()).await?))
     }
 }
 

@@ -3,13 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bravo_api::json::JobAnswer;
+use bravo_api::{Code, Refusal, convert};
 use bravo_model::command::ListFilter;
 use bravo_model::{JobState, limits, view};
+use tokio::time::Instant;
 
-use super::memory::{Memory, State};
+use super::memory::{Memory, State, Waiting};
 
 /// Without a change for so long, nothing goes on by itself.
 const STILL: Duration = Duration::from_millis(20);
+/// How long workers may take to go on with a job, before time passes without them: it may be one that none of them can take,
+/// or that never ends.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a call waits for a job that nothing will end.
+const STUCK: Duration = Duration::from_secs(1);
 
 impl State {
     /// When the next job is due; none: no job will be unless somebody does something.
@@ -30,6 +38,15 @@ impl State {
         !view::list(&self.rows, &leased, None, 1).jobs.is_empty()
     }
 
+    /// Whether the test's workers have a job, or are about to take one. A busy machine may keep them from it for a while.
+    fn has_work(&self) -> bool {
+        [JobState::Ready, JobState::Leased].into_iter().any(|state| {
+            let filter = ListFilter { state: Some(state), ..ListFilter::default() };
+            let jobs = view::list(&self.rows, &filter, None, limits::LIST_PAGE_MAX).jobs;
+            jobs.iter().any(|job| self.served.contains(job.queue.as_str()))
+        })
+    }
+
     /// Lets time pass to this moment, with what is due then.
     fn skip_to(&mut self, at: u64) {
         self.ahead_ms += at.saturating_sub(self.now());
@@ -37,7 +54,7 @@ impl State {
     }
 
     /// What keeps a job from its end that nothing will bring about.
-    pub(super) fn lack(&self, seq: u64) -> Option<String> {
+    fn lack(&self, seq: u64) -> Option<String> {
         if self.is_busy() || self.next_job_at().is_some() {
             return None;
         }
@@ -52,7 +69,7 @@ impl State {
 impl Memory {
     /// Does what is due, for as long as the cluster is there.
     pub(super) async fn keep_time(self: Arc<Self>) {
-        let mut changed = self.changed.subscribe();
+        let (mut changed, mut moved) = (self.changed.subscribe(), Instant::now());
         loop {
             let next = {
                 let state = self.state.lock();
@@ -62,12 +79,16 @@ impl Memory {
                 _ = changed.changed() => false,
                 () = tokio::time::sleep(next.unwrap_or(STILL).min(STILL)) => true,
             };
+            if !is_still {
+                moved = Instant::now();
+            }
             let mut state = self.state.lock();
             let mut has_changed = state.tick();
             if is_still
                 && !has_changed
                 && state.waiting > 0
                 && !state.is_busy()
+                && (moved.elapsed() >= PATIENCE || !state.has_work())
                 && let Some(at) = state.next_job_at()
             {
                 state.skip_to(at);
@@ -76,6 +97,33 @@ impl Memory {
             drop(state);
             if has_changed {
                 self.changed.send_replace(());
+            }
+        }
+    }
+
+    /// A job when it is over, when there is something else for the caller, or after this time. Time skips meanwhile.
+    pub(super) async fn wait_for(
+        self: &Arc<Self>,
+        id: &str,
+        wait: Duration,
+        has_news: impl Fn(&State) -> bool,
+    ) -> Result<JobAnswer, Refusal> {
+        let (_waiting, began) = (Waiting::new(self), Instant::now());
+        let (mut changed, mut moved) = (self.changed.subscribe(), began);
+        loop {
+            let job = JobAnswer::from(self.job(id)?);
+            if job.state.0.is_final() || began.elapsed() >= wait || has_news(&self.state.lock()) {
+                return Ok(job);
+            }
+            let patience = if self.state.lock().has_work() { PATIENCE } else { STUCK };
+            if moved.elapsed() >= patience {
+                let seq = convert::jobs::job_id(id)?.seq;
+                if let Some(lack) = self.state.lock().lack(seq) {
+                    return Err(Refusal::new(Code::Conflict, format!("nothing more will happen to {id}: {lack}")));
+                }
+            }
+            if tokio::time::timeout(STUCK, changed.changed()).await.is_ok() {
+                moved = Instant::now();
             }
         }
     }
@@ -99,7 +147,13 @@ impl Memory {
 
     /// Returns when nothing changes any more.
     async fn settle(&self) {
-        let mut changed = self.changed.subscribe();
-        while tokio::time::timeout(STILL, changed.changed()).await.is_ok() {}
+        let (mut changed, mut moved) = (self.changed.subscribe(), Instant::now());
+        loop {
+            if tokio::time::timeout(STILL, changed.changed()).await.is_ok() {
+                moved = Instant::now();
+            } else if moved.elapsed() >= PATIENCE || !self.state.lock().has_work() {
+                return;
+            }
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! The state of a cluster in memory: one partition, to which the model does what it does in a real one.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use bravo_model::reply::Leased;
 use bravo_model::rules::Rules;
 use bravo_model::{Command, Effect, Entry, Envelope, Key, Payload, Reply, Value, apply, limits, view};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 use tonic::Status;
@@ -46,8 +46,10 @@ pub(super) struct State {
     pub(super) ahead_ms: u64,
     /// Calls that wait for the end of a job.
     pub(super) waiting: usize,
+    /// Queues that the test has started workers for.
+    pub(super) served: HashSet<String>,
     /// What runs told, by job.
-    pub(super) told: HashMap<String, Vec<serde_json::Value>>,
+    pub(super) told: HashMap<String, Vec<proto::Emitted>>,
     /// Versions of artifacts by their paths.
     pub(super) artifacts: HashMap<String, Vec<Bytes>>,
 }
@@ -79,6 +81,7 @@ impl Memory {
             began: Instant::now(),
             ahead_ms: crate::job::millis(epoch),
             waiting: 0,
+            served: HashSet::new(),
             told: HashMap::new(),
             artifacts: HashMap::new(),
         };
@@ -87,13 +90,18 @@ impl Memory {
         Self { state: Mutex::new(state), changed, cancels }
     }
 
+    /// The state with all done that is due. Workers hear of it, since a job may have become ready.
+    fn present(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        if state.tick() {
+            self.changed.send_replace(());
+        }
+        state
+    }
+
     /// Has the model do something.
     pub(super) fn ask(&self, command: Command) -> Result<Reply, Refusal> {
-        let (reply, effects) = {
-            let mut state = self.state.lock();
-            state.tick();
-            state.ask(command)
-        };
+        let (reply, effects) = self.present().ask(command);
         for effect in effects {
             if let Effect::CancelRequested { seq, token, .. } = effect {
                 // No worker may listen.
@@ -113,8 +121,7 @@ impl Memory {
     /// A job as callers see it.
     pub(super) fn job(&self, id: &str) -> Result<proto::Job, Refusal> {
         let id = convert::jobs::job_id(id)?;
-        let mut state = self.state.lock();
-        state.tick();
+        let state = self.present();
         let job = view::job(&state.rows, id.seq).filter(|_| id.partition == PARTITION);
         let job = job.ok_or_else(|| Refusal::new(Code::NotFound, format!("there is no job {id}")))?;
         let (payload, result) = (view::payload(&state.rows, id.seq), view::result(&state.rows, id.seq));

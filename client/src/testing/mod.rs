@@ -30,15 +30,19 @@ mod jobs;
 mod memory;
 mod rest;
 mod runs;
+mod streams;
 mod work;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bravo_api::MESSAGE_BYTES_MAX;
+use bravo_api::proto::emitted::What;
 use bravo_api::proto::jobs_server::JobsServer;
 use bravo_api::proto::runs_server::RunsServer;
+use bravo_api::proto::streams_server::StreamsServer;
 use parking_lot::Mutex;
+use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::TcpListenerStream;
 
@@ -66,7 +70,8 @@ impl TestCluster {
         tasks.spawn(async move {
             let (jobs, runs) = (JobsServer::new(Node(served.clone())), RunsServer::new(Node(served.clone())));
             let router = tonic::transport::Server::builder()
-                .layer(rest::Layer(served))
+                .layer(rest::Layer(served.clone()))
+                .add_service(StreamsServer::new(Node(served)))
                 .add_service(
                     jobs.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX),
                 )
@@ -93,6 +98,7 @@ impl TestCluster {
 
     /// Has a worker do its [tasks](WorkerBuilder::task) until the cluster is dropped.
     pub fn work(&self, worker: WorkerBuilder) {
+        self.memory.state.lock().served.extend(worker.queues().iter().cloned());
         self.tasks.lock().spawn(async move {
             // Whatever a run waits for passes here, however short.
             if let Err(error) = worker.hold(Duration::ZERO).work(std::future::pending()).await {
@@ -101,10 +107,21 @@ impl TestCluster {
         });
     }
 
+    /// The same, and each run begins anew from its journal after every step, as it does when its worker dies. If it then
+    /// reaches other steps, it is dead, with an error that says which.
+    pub fn work_with_replays(&self, worker: WorkerBuilder) {
+        self.work(worker.replays());
+    }
+
     /// What a run told those who watch it, as the stream of its events has it.
-    pub fn told(&self, run: &Run) -> Vec<serde_json::Value> {
-        let told = self.memory.state.lock().told.get(run.id()).cloned();
-        told.unwrap_or_default()
+    pub fn told(&self, run: &Run) -> Vec<Value> {
+        let state = self.memory.state.lock();
+        let told = state.told.get(run.id()).into_iter().flatten().map(|event| match &event.what {
+            Some(What::Reset(true)) => json!({ "reset": true, "step": event.step }),
+            Some(What::Data(text)) => json!({ "data": serde_json::from_slice::<Value>(text).ok(), "step": event.step }),
+            Some(What::Reset(false)) | None => json!({ "data": null, "step": event.step }),
+        });
+        told.collect()
     }
 
     /// Lets so much time pass, with all that is due in it.

@@ -4,23 +4,17 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bravo_api::json::JobAnswer;
-use bravo_api::{Code, Problem, Refusal, convert};
+use bravo_api::{Code, Problem, Refusal};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use percent_encoding::percent_decode_str;
-use serde::Deserialize;
-use tokio::time::Instant;
 use tonic::body::Body;
 use tower::Service;
 
-use super::memory::{Memory, Waiting};
-
-/// How long a call waits for a job that nothing will end.
-const STUCK: Duration = Duration::from_secs(1);
+use super::memory::Memory;
 
 /// Takes calls of the REST interface out of those of gRPC.
 #[derive(Clone)]
@@ -62,12 +56,6 @@ where
     }
 }
 
-/// The events that a worker sends.
-#[derive(Deserialize)]
-struct Events {
-    events: Vec<serde_json::Value>,
-}
-
 async fn answer(memory: Arc<Memory>, request: Request<Body>) -> Result<Response<Body>, Refusal> {
     let (head, body) = request.into_parts();
     let wrong = |error: &dyn std::fmt::Display| Refusal::new(Code::InvalidArgument, error.to_string());
@@ -82,14 +70,7 @@ async fn answer(memory: Arc<Memory>, request: Request<Body>) -> Result<Response<
     match (head.method, &segments[..]) {
         (Method::GET, ["jobs", id]) => {
             let wait = Duration::from_millis(number("wait_ms").unwrap_or(0));
-            json(&over(&memory, id, wait).await?)
-        }
-        (Method::POST, ["jobs", id, "stream"]) => {
-            let events: Events = serde_json::from_slice(&body).map_err(|error| wrong(&error))?;
-            let mut state = memory.state.lock();
-            let told = state.told.entry((*id).to_owned()).or_default();
-            told.extend(events.events);
-            json(&serde_json::json!({}))
+            json(&memory.wait_for(id, wait, |_| false).await?)
         }
         (Method::PUT, ["artifacts", project, ..]) => {
             let mut state = memory.state.lock();
@@ -111,27 +92,6 @@ async fn answer(memory: Arc<Memory>, request: Request<Body>) -> Result<Response<
             response.body(full(bytes.clone())).map_err(|error| wrong(&error))
         }
         (method, _) => Err(Refusal::new(Code::NotFound, format!("a cluster in memory has no {method} {path}"))),
-    }
-}
-
-/// A job, when it is over or after this time.
-async fn over(memory: &Arc<Memory>, id: &str, wait: Duration) -> Result<JobAnswer, Refusal> {
-    let (_waiting, began) = (Waiting::new(memory), Instant::now());
-    let (mut changed, mut moved) = (memory.changed.subscribe(), began);
-    loop {
-        let job = JobAnswer::from(memory.job(id)?);
-        if job.state.0.is_final() || began.elapsed() >= wait {
-            return Ok(job);
-        }
-        if moved.elapsed() >= STUCK {
-            let seq = convert::jobs::job_id(id)?.seq;
-            if let Some(lack) = memory.state.lock().lack(seq) {
-                return Err(Refusal::new(Code::Conflict, format!("nothing more will happen to {id}: {lack}")));
-            }
-        }
-        if tokio::time::timeout(STUCK, changed.changed()).await.is_ok() {
-            moved = Instant::now();
-        }
     }
 }
 

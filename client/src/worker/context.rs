@@ -149,12 +149,9 @@ impl JobContext {
         serde_json::from_slice(self.payload())
     }
 
-    /// The payload as the argument of a function. Other languages send a list of arguments.
-    pub(super) fn argument<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
-        self.json().or_else(|error| match self.json::<[serde_json::Value; 1]>() {
-            Ok([argument]) => serde_json::from_value(argument),
-            Err(_) => Err(error),
-        })
+    /// The payload without a copy.
+    pub(crate) fn shared_payload(&self) -> Bytes {
+        self.inner.job.payload.as_ref().map_or(Bytes::from_static(b"null"), |payload| payload.data.clone())
     }
 
     /// The metadata: a JSON object as text, as it was sent; empty if there is none.

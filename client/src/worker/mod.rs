@@ -69,6 +69,7 @@ struct Config {
     lease_ms: Option<u64>,
     grace: Duration,
     hold: Option<Duration>,
+    replays: bool,
 }
 
 /// What a worker did.
@@ -99,6 +100,7 @@ impl Worker {
             lease_ms: None,
             grace: Duration::from_secs(30),
             hold: None,
+            replays: false,
         };
         WorkerBuilder { client: client.clone(), config, tasks: BTreeMap::new() }
     }
@@ -182,8 +184,20 @@ impl WorkerBuilder {
         self
     }
 
+    /// The queues that it works on.
+    pub(crate) fn queues(&self) -> &[String] {
+        &self.config.queues
+    }
+
+    /// Has each run begin anew after its steps, and die if it then reaches other ones.
+    pub(crate) fn replays(mut self) -> Self {
+        self.config.replays = true;
+        self
+    }
+
     /// The function of a queue: each job is a [run](RunContext) of it. It gets the payload as its argument; of a list with one
-    /// item, as other languages send it, that item if the list itself does not fit.
+    /// item, as other languages send it, that item if the list itself does not fit. Arguments and results above 1 MiB
+    /// are artifacts, which the function does not notice.
     ///
     /// ```no_run
     /// # use bravo_client::{Client, Error, Failure, RunContext, Worker};
@@ -206,10 +220,9 @@ impl WorkerBuilder {
         let task = move |run: RunContext| {
             let function = function.clone();
             async move {
-                let argument =
-                    run.job().argument().map_err(|error| Failure::new(format!("payload: {error}")).dead())?;
-                let result = function(run, argument).await?;
-                Output::json(&result).map_err(|error| Failure::new(format!("the result: {error}")).dead())
+                let argument = run.argument().await?;
+                let text = serde_json::to_vec(&function(run.clone(), argument).await?);
+                run.output(text.map_err(|error| Failure::new(format!("the result: {error}")).dead())?).await
             }
             .boxed()
         };
@@ -246,7 +259,7 @@ impl WorkerBuilder {
             return Err(Error::Invalid("a worker needs a queue".into()));
         }
         let (stop, stopped) = oneshot::channel::<()>();
-        let exchange = Exchange::new(&self.client, self.config.hold);
+        let exchange = Exchange::new(&self.client, self.config.hold, self.config.replays);
         let handler = handler_of(self.tasks, exchange, handler);
         let runtime = runtime::Runtime::new(self.client.nodes.clone(), self.config, handler);
         let work = background::spawn(runtime.run(async move { drop(stopped.await) }));

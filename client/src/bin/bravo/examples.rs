@@ -60,6 +60,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("artifact list", "bravo artifact list shop --prefix apps/"),
     ("artifact delete", "bravo artifact delete shop apps/tea.zip"),
     ("worker", "bravo worker --queue mail --exec ./send.sh"),
+    ("dev", "bravo dev app.py"),
     ("cluster status", "bravo cluster status"),
     ("cluster ping", "bravo cluster ping"),
     ("cluster digest", "bravo cluster digest"),

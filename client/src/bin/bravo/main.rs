@@ -9,6 +9,7 @@ mod cluster;
 mod completions;
 mod definition;
 mod demo;
+mod dev;
 mod events;
 mod examples;
 mod exit;
@@ -81,6 +82,8 @@ commands! {
     artifact => Artifact,
     /// Run a command per job
     worker => Worker,
+    /// Work on the tasks of a program, and start it anew when its code changes
+    dev => Dev,
     /// End the commands of a worker that was killed; workers start it
     #[command(hide = true)]
     guard => Guard,

@@ -112,7 +112,5 @@ async fn begin(start: Start, client: &Client) -> Result<(), Failure> {
     if let Some(project) = start.project {
         job = job.project(project);
     }
-    let jobs = client.enqueue(vec![job], None).await?;
-    let ids: String = jobs.iter().map(|job| format!("{}\n", job.id)).collect();
-    put(&ids).map(drop)
+    put(&format!("{}\n", client.start_job(job).await?.id())).map(drop)
 }

@@ -8,14 +8,14 @@ use crate::guard::Guard;
 
 /// The process group of a command. Dropping it kills what is left of it, so that a job that is
 /// given up leaves nothing behind. If the whole worker is killed, its guard does that.
-pub(super) struct Group {
+pub(crate) struct Group {
     leader: Option<Pid>,
     guard: Guard,
 }
 
 impl Group {
     /// The group that the process with this id leads.
-    pub(super) fn new(leader: Option<u32>, guard: Guard) -> Self {
+    pub(crate) fn new(leader: Option<u32>, guard: Guard) -> Self {
         let leader = leader.and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         if let Some(leader) = leader {
             guard.began(leader);
@@ -24,7 +24,7 @@ impl Group {
     }
 
     /// Asks all to end, and kills what does not in time. The leader is waited for by `ended`.
-    pub(super) async fn end<T>(&self, ended: impl Future<Output = T>, kill_after: Duration) -> T {
+    pub(crate) async fn end<T>(&self, ended: impl Future<Output = T>, kill_after: Duration) -> T {
         let mut ended = std::pin::pin!(ended);
         self.signal(Signal::TERM);
         if let Ok(end) = tokio::time::timeout(kill_after, ended.as_mut()).await {

@@ -15,6 +15,7 @@ use crate::exit::Failure;
 use crate::global::Global;
 use crate::guard::Guard;
 use exec::Exec;
+pub(crate) use group::Group;
 
 /// Signals that come within this time are one: `timeout` and terminals send them to the process and to its group.
 const ONE_SIGNAL: Duration = Duration::from_secs(1);
