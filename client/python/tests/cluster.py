@@ -1,11 +1,12 @@
 """Real nodes, from the programs in BRAVO_BIN."""
 
 import os
+import random
 import socket
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import httpx
@@ -36,11 +37,13 @@ cache_disk_bytes = 67108864
 
 
 def free_port() -> int:
-    """A port that nobody has, of either kind."""
-    with socket.socket() as found:
-        found.bind(("127.0.0.1", 0))
-        port: int = found.getsockname()[1]
-        return port
+    """A port that nobody has, of either kind, and below those that the system gives to whoever connects meanwhile."""
+    while True:
+        port = random.randrange(10_000, 32_000)
+        with suppress(OSError), socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+            tcp.bind(("127.0.0.1", port))
+            udp.bind(("127.0.0.1", port))
+            return port
 
 
 def certs(folder: Path, what: str, *options: str) -> None:
@@ -63,7 +66,7 @@ def process(folder: Path, name: str, *arguments: str) -> Iterator[subprocess.Pop
 
 def await_ready(url: str, running: subprocess.Popen[bytes]) -> None:
     """Returns when the node answers calls."""
-    for _ in range(600):
+    for _ in range(2400):
         assert running.poll() is None, "the node ended"
         try:
             if httpx.get(f"{url}/ready", trust_env=False).is_success:

@@ -10,6 +10,7 @@ from bravo_queue._cluster import Cluster
 
 Call = dict[str, Any]
 JOBS = "/api/v1/jobs"
+WAIT_MS = 20_000
 LISTS = {"write": ("journal", "journals"), "ack": ("ack", "acks"), "nack": ("nack", "nacks")}
 LISTS |= {"park": ("park", "parks"), "extend": ("extend", "leases")}
 
@@ -70,7 +71,9 @@ class Player:
 
     async def _lease(self, job: str, call: Call) -> None:
         fields = {"lease_ms": call.get("lease_ms", 30_000)}
-        (leased,) = await self._leased(job, fields, 5000)
+        found = await self._leased(job, fields, WAIT_MS)
+        assert found, f"no worker gets {job}"
+        (leased,) = found
         self._leases[call["as"]] = {"id": leased["id"], "lease_token": leased["lease_token"]}
         if "journal" in call:
             compare(call["journal"], (leased.get("journal") or {"entries": []})["entries"])
@@ -101,7 +104,7 @@ class Player:
         return await self._cluster.call("POST", f"{JOBS}/{self._jobs[job]}/retry", json.dumps(call) if call else None)
 
     async def _read(self, job: str, _: Call) -> Any:
-        return await self._cluster.call("GET", f"{JOBS}/{self._jobs[job]}?wait_ms=5000", wait_s=5)
+        return await self._cluster.call("GET", f"{JOBS}/{self._jobs[job]}?wait_ms={WAIT_MS}", wait_s=WAIT_MS / 1000)
 
     async def _entries(self, job: str, call: Call) -> Any:
         query = "&".join(f"{name}={value}" for name, value in call.items())

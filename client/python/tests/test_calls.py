@@ -190,6 +190,7 @@ async def test_an_authority_and_a_client_certificate_come_from_the_environment(
     with node(STARTED, tls=tls) as server:
         app = App(server.url)
         assert (await app.task(mail).start("ann")).id == "j0-1"
+        assert await app._client().call("POST", "/api/v1/jobs/journal", "{}") == STARTED[1]
         await app.close()
 
 

@@ -64,9 +64,12 @@ async def test_it_starts_anew_when_a_file_changes_and_survives_one_that_is_broke
     with command(server, tmp_path, "--reload") as worker:
         assert worker.stderr is not None
         assert await greeting(server) == "hello ann"
+        file.write_text("")
+        while "has no apps" not in (line := worker.stderr.readline()):
+            assert line, "the worker ended"
         file.write_text("this is no Python")
-        while "SyntaxError" not in worker.stderr.readline():
-            pass
+        while "SyntaxError" not in (line := worker.stderr.readline()):
+            assert line, "the worker ended"
         file.write_text(APP.format(word="good day"))
         assert await greeting(server) == "good day ann"
 

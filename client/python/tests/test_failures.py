@@ -9,6 +9,7 @@ import pytest
 
 from bravo_queue import App, Fail, RetryLater, RunFailed
 from bravo_queue._job import Job
+from played import node
 from working import working
 
 pytestmark = pytest.mark.anyio
@@ -65,11 +66,11 @@ async def test_a_cancelled_run_stops_its_function_and_one_that_waits_never_begin
     async def endless() -> None:
         began.set()
         try:
-            await asyncio.sleep(60)
+            await asyncio.sleep(3600)
         finally:
             stopped.set()
 
-    async with working(app, concurrency=1, lease="2s"):
+    async with working(app, concurrency=1):
         first, second = await endless.start(), await endless.options(delay="1h").start()
         await began.wait()
         for run in (second, first):
@@ -102,24 +103,26 @@ async def test_a_function_whose_lease_is_lost_is_stopped(server: str, monkeypatc
                 stopped.append("first")
         return "second"
 
-    async with working(app, lease="2s"):
+    async with working(app):
         assert await taken.run() == "second"
         while not stopped:
             await asyncio.sleep(0.01)
 
 
-async def test_a_function_that_blocks_for_longer_than_its_lease_keeps_it(server: str) -> None:
-    app = App(server)
-    calls: list[int] = []
+async def test_the_lease_of_a_function_that_blocks_its_event_loop_is_extended() -> None:
+    leased = {"id": "j0-1", "lease_token": 7, "queue": "computing", "metadata": {}}
+    computed = asyncio.Event()
+    with node((200, {"jobs": [leased]}), (200, {"jobs": [], "results": [{"id": "j0-1", "ok": True}]})) as played:
+        app = App(played.url)
 
-    @app.task
-    async def computing() -> int:
-        calls.append(1)
-        time.sleep(4)  # noqa: ASYNC251 - this is what the test is about
-        return len(calls)
+        @app.task
+        async def computing() -> None:
+            while played.paths.count("/api/v1/jobs/extend") < 2:
+                time.sleep(0.01)  # noqa: ASYNC251 - this is what the test is about
+            computed.set()
 
-    async with working(app, lease="3s"):
-        assert await computing.run() == 1
+        async with working(app, concurrency=1, lease="1s"):
+            await computed.wait()
 
 
 async def test_a_function_that_takes_too_long_or_returns_what_cannot_be_kept_fails(server: str) -> None:

@@ -1,6 +1,5 @@
 """Runs at a real cluster, whose workers die."""
 
-import asyncio
 import signal
 from pathlib import Path
 
@@ -10,7 +9,7 @@ import agent
 from bravo_queue import App, sleep
 from program import app as theirs
 from program import trip
-from working import appears, program, working
+from working import appears, asked, ended, program, working
 
 pytestmark = pytest.mark.anyio
 
@@ -20,8 +19,7 @@ async def test_the_agent_of_the_manual_works_at_a_cluster(server: str) -> None:
     app._servers = [server]
     async with working(app):
         run = await agent.report.start("tea")
-        while not (await app._client().call("GET", "/api/v1/questions"))["questions"]:
-            await asyncio.sleep(0.01)
+        await asked(app, "publish")
         await run.answer("publish", True)
         assert (await run.result()).startswith("<publish 20 parts of <research")
 
@@ -50,11 +48,14 @@ async def test_a_run_goes_on_with_another_worker_and_does_no_finished_step_again
     server: str, tmp_path: Path, how: signal.Signals
 ) -> None:
     theirs._servers = [server]
-    with program(server, grace="100ms") as ended:
+    with program(server, grace="100ms", lease="3s" if how == signal.SIGKILL else "5m") as worker:
         run = await trip.start(str(tmp_path))
-        await appears(tmp_path / "second")
-        ended.send_signal(how)
-        with program(server):
-            assert await run.result() == ["first", "second", "third"]
-    assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {"first": "1", "second": "12", "third": "1"}
+        await appears(tmp_path / "began")
+        worker.send_signal(how)
+        await ended(worker)
+    first, second = ((tmp_path / name).read_text() for name in ("first", "second"))
+    (tmp_path / "end").touch()
+    with program(server):
+        assert await run.result() == ["first", "second", "third"]
+    assert [(tmp_path / name).read_text() for name in ("first", "second", "third")] == [first, f"{second}x", "x"]
     await theirs.close()

@@ -399,6 +399,26 @@ async def test_a_step_to_be_done_once_keeps_its_failure_and_its_result(replay: b
     assert calls == [True, False]
 
 
+@pytest.mark.parametrize("pause", ["0s", "1h"])
+async def test_a_step_to_be_done_once_is_called_again_when_it_asks_for_that(pause: str, replay: bool) -> None:
+    app = App()
+    calls: list[None] = []
+
+    @app.task(once=True)
+    async def pay() -> int:
+        calls.append(None)
+        if len(calls) < 3:
+            raise RetryLater(pause)
+        return len(calls)
+
+    @app.task
+    async def main() -> int:
+        return await pay()
+
+    async with app.test(replay=replay):
+        assert await main.run() == 3
+
+
 async def test_a_large_value_is_kept_as_an_artifact(replay: bool) -> None:
     at = Counted()
 

@@ -151,18 +151,6 @@ async def test_a_run_that_another_one_starts_is_the_same_in_a_replay(replay: boo
     assert set(calls) == {"a", "b", "c"}
 
 
-async def test_a_child_has_no_unique_key() -> None:
-    app = App()
-
-    @app.task
-    async def main() -> Any:
-        return await main.options(unique_key="u").run()
-
-    async with app.test():
-        with pytest.raises(RunFailed, match="has no unique_key"):
-            await main.options(unique_key="v").run()
-
-
 async def test_a_cancel_ends_a_run_that_waits_with_its_children_but_for_those_that_were_only_started() -> None:
     app = App()
 

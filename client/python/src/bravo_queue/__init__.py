@@ -6,8 +6,9 @@ What this module names is the library's interface, and stays.
 from ._app import App
 from ._calls import ask, emit, sleep, step_id, wait_for
 from ._errors import BravoError, Cancelled, Fail, RetryLater, RunFailed, StepFailed, Unknown
-from ._run import Emitted, Run
+from ._run import Emitted, Link, Question, Run
 from ._task import Task
+from ._workflow import Workflow, WorkflowRun
 
 __all__ = [
     "App",
@@ -15,12 +16,16 @@ __all__ = [
     "Cancelled",
     "Emitted",
     "Fail",
+    "Link",
+    "Question",
     "RetryLater",
     "Run",
     "RunFailed",
     "StepFailed",
     "Task",
     "Unknown",
+    "Workflow",
+    "WorkflowRun",
     "ask",
     "emit",
     "sleep",

@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import contextlib
 import importlib
 import logging
 import os
@@ -13,6 +14,7 @@ from pathlib import Path
 from ._app import App
 
 _LOOK_S = 0.5
+_INSTALLED = ("site-packages", "node_modules")
 
 
 def main() -> None:
@@ -26,10 +28,13 @@ def main() -> None:
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
     folder, module = _place(options.file)
     sys.path.insert(0, str(folder))
+    # Cached code is taken for fresh if its file changes within a second and keeps its length.
+    sys.dont_write_bytecode |= options.reload
     files = _files(folder) if options.reload else {}
     try:
         asyncio.run(_work(_app(module), options, folder, files))
-    except Exception:
+    except (Exception, SystemExit):
+        # A file that is being written may be empty for a moment.
         if not options.reload:
             raise
         traceback.print_exc()
@@ -70,9 +75,9 @@ def _files(folder: Path) -> dict[Path, int]:
     """When each Python file was changed, but for those of hidden folders and installed packages."""
     found = {}
     for place, folders, names in os.walk(folder):
-        folders[:] = [name for name in folders if not name.startswith((".", "__")) and name != "site-packages"]
+        folders[:] = [name for name in folders if not name.startswith((".", "__")) and name not in _INSTALLED]
         for path in (Path(place, name) for name in names if name.endswith(".py")):
-            if path.exists():
+            with contextlib.suppress(FileNotFoundError):
                 found[path] = path.stat().st_mtime_ns
     return found
 

@@ -4,21 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+import time
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
+from urllib.parse import urlencode
 
 from ._client import Client, key_of, servers_of
 from ._cluster import Cluster
 from ._duration import Duration, seconds
 from ._errors import BravoError
+from ._run import Question, Run
+from ._runs.scope import present
 from ._task import Task
+from ._workflow import Workflow
 
 if TYPE_CHECKING:
     from ._memory import Memory
     from ._testing import TestCluster
 
 _WAIT_S, _WAITS_MAX = 10.0, 256
+_PAUSE_S, _PAUSE_MAX_S = 0.02, 2.0
 P = ParamSpec("P")
 R = TypeVar("R")
 
@@ -101,6 +107,21 @@ class App:
 
         return made if function is None else made(function)
 
+    def workflow(self, name: str, *, tasks: Sequence[Mapping[str, Any]] | None = None) -> Workflow:
+        """The workflow of the template with this name, or one of these `tasks`: `await app.workflow("a").run({…})`."""
+        return Workflow(self, name, tasks)
+
+    async def questions(self, *, project: str | None = None) -> list[Question]:
+        """What runs ask people at the moment: the oldest 1,000, of one project or of all that the key may see."""
+        query = urlencode({"limit": 1000} | ({} if project is None else {"project_id": project}))
+        if self._memory is not None and present() is None:
+            await self._memory.settle()
+        answer = await self._cluster().call("GET", f"/api/v1/questions?{query}")
+        return [
+            Question(Run(self, one["job_id"]), one["name"], one.get("title") or "", one.get("data"), one.get("schema"))
+            for one in answer["questions"]
+        ]
+
     async def work(
         self,
         queues: Collection[str] | None = None,
@@ -140,19 +161,21 @@ class App:
         /,
         *,
         replay: bool = False,
+        workflows: Mapping[str, Callable[[Any], Any]] | None = None,
         **functions: Callable[..., Any],
     ) -> AbstractAsyncContextManager[TestCluster]:
         """Runs the tasks without a server: `async with app.test(llm=lambda prompt: "text"):`.
 
         Functions take the place of the tasks with their names, here or in `replaced`. While the test waits for a
-        result, time skips to whatever is due next.
+        result, time skips to whatever is due next. Each of `workflows` takes the place of the workflow with its name:
+        it gets the input, and gives the results by the ids of the tasks.
 
         With `replay`, each run begins anew from its journal after every step, as it does when its worker dies. A run
         that takes another way then is dead, with an error that says where.
         """
         from ._testing import tested
 
-        return tested(self, dict(replaced or {}) | functions, replay)
+        return tested(self, dict(replaced or {}) | functions, workflows or {}, replay)
 
     async def close(self) -> None:
         """Closes this event loop's connections. The next call opens new ones."""
@@ -161,7 +184,19 @@ class App:
         if client is not None:
             await client.close()
 
-    async def _job(self, path: str) -> Any:
+    async def _awaited(self, path: str, end_of: Callable[[Any], Awaitable[R | None]]) -> R:
+        """Reads a job or a workflow until `end_of` finds that it is over."""
+        pause = _PAUSE_S
+        while True:
+            began = time.monotonic()
+            if (end := await end_of(await self._read(path))) is not None:
+                return end
+            # A node that waited is asked again at once, so that the end is heard of when it comes.
+            if time.monotonic() - began < _WAIT_S / 2:
+                await asyncio.sleep(pause)
+                pause = min(pause * 1.5, _PAUSE_MAX_S)
+
+    async def _read(self, path: str) -> Any:
         """A job, when it is over or after some time. A program that waits for thousands keeps few calls open."""
         if not self._has_waits or self._waits >= _WAITS_MAX:
             return await self._cluster().call("GET", path)

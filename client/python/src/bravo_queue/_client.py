@@ -11,13 +11,14 @@ import ssl
 import time
 import uuid
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 import aiohttp
 import certifi
 
 from ._cluster import CALL_S, Event
+from ._direct import Direct
 from ._errors import BravoError
 from ._events import Sent, sent
 
@@ -71,16 +72,29 @@ def _tls() -> ssl.SSLContext:
     return context
 
 
-async def _opened(secure: bool, headers: dict[str, str]) -> AsyncGenerator[aiohttp.ClientSession, None]:
+class _Connections(NamedTuple):
+    http: aiohttp.ClientSession
+    direct: dict[str, Direct]
+    """By server."""
+
+
+async def _opened(servers: Sequence[str], headers: dict[str, str]) -> AsyncGenerator[_Connections, None]:
     """Connections. An event loop that ends closes its generators, and so these, where nobody else did."""
     # Loading authorities takes a while, and plain HTTP has no use for them.
-    connector = aiohttp.TCPConnector(limit=0, ssl=_tls() if secure else True)
+    tls = _tls() if any(server.startswith("https:") for server in servers) else None
+    connector = aiohttp.TCPConnector(limit=0, ssl=tls or True)
+    # A password in a URL, or a name that has to be encoded, is left to aiohttp.
+    direct = {server: Direct(server, headers, tls) for server in servers if server.isascii() and "@" not in server}
     # Like the command line, it takes no proxy and no password from the environment.
     cookies = aiohttp.DummyCookieJar()
     async with aiohttp.ClientSession(
         connector=connector, headers=headers, cookie_jar=cookies, skip_auto_headers=["content-type"]
     ) as http:
-        yield http
+        try:
+            yield _Connections(http, direct)
+        finally:
+            for connections in direct.values():
+                await connections.close()
 
 
 class Client:
@@ -94,17 +108,21 @@ class Client:
         # Jobs whose idempotency keys have the same beginning are written together, and so is what becomes of them.
         self._keys = map(f"{uuid.uuid4().hex}/{{}}".format, itertools.count())
         headers = {"authorization": f"Bearer {api_key}"} if api_key else {}
-        self._connections = _opened(any(server.startswith("https:") for server in servers), headers)
-        self._http: aiohttp.ClientSession | None = None
+        self._connections = _opened(servers, headers)
+        self._open: _Connections | None = None
 
     async def close(self) -> None:
         """Closes them."""
         await self._connections.aclose()
 
-    async def _session(self) -> aiohttp.ClientSession:
-        if self._http is None:
-            self._http = await anext(self._connections)
-        return self._http
+    def url(self, link: str) -> str:
+        """A link as a whole URL: a path is one of the node that answered last."""
+        return self._servers[self._at] + link if link.startswith("/") else link
+
+    async def _session(self) -> _Connections:
+        if self._open is None:
+            self._open = await anext(self._connections)
+        return self._open
 
     async def call(
         self,
@@ -137,7 +155,7 @@ class Client:
             at = self._at
             try:
                 left = max(min(end - time.monotonic(), _TRY_S + wait_s), 0.01)
-                return await self._try(method, self._servers[at] + path, body, headers, left)
+                return await self._try(method, self._servers[at], path, body, headers, left)
             except BravoError as error:
                 if error.code not in PASSING:
                     raise
@@ -173,45 +191,57 @@ class Client:
         headers = {"accept": "text/event-stream"} | ({"last-event-id": last} if last else {})
         # A quiet stream says now and then that it is alive.
         timeout = aiohttp.ClientTimeout(sock_connect=_CONNECT_S, sock_read=_QUIET_S)
-        http = await self._session()
+        http = (await self._session()).http
         try:
             async with http.get(url, headers=headers, timeout=timeout, allow_redirects=False) as answer:
                 if answer.status == 204:
                     # It was over before.
                     yield Sent(last, "end", None)
                 elif answer.status >= 300:
-                    raise _refusal(answer, await answer.read())
+                    raise _refusal(url, answer.status, await answer.read())
                 async for event in sent(answer.content.iter_any(), last):
                     yield event
         except (aiohttp.ClientError, asyncio.TimeoutError, ValueError) as error:
-            raise BravoError("unreachable", f"{url}: {error or type(error).__name__}") from error
+            raise BravoError("unreachable", f"{url}: {str(error) or type(error).__name__}") from error
 
-    async def _try(self, method: str, url: str, body: str | None, headers: dict[str, str], left: float) -> Any:
+    async def _try(
+        self, method: str, server: str, path: str, body: str | None, headers: dict[str, str], left: float
+    ) -> Any:
         # The node gives up a little earlier, and says so.
         headers = headers | {"x-timeout-ms": str(int(left * 1000) + 1)}
         content = None if body is None else body.encode()
+        direct, url = (await self._session()).direct.get(server), server + path
+        try:
+            if direct is not None and path in _REPEATABLE and content is not None and len(content) < _PIECE_BYTES:
+                answer_s = left + 1 + len(content) / _BYTES_S
+                status, text = await direct.post(path, headers, content, min(_CONNECT_S, left), answer_s)
+            else:
+                status, text = await self._request(method, url, content, headers, left)
+            if status < 300:
+                return json.loads(text)
+        except (aiohttp.ClientError, asyncio.TimeoutError, OSError, ValueError) as error:
+            raise BravoError("unreachable", f"{url}: {str(error) or type(error).__name__}") from error
+        raise _refusal(url, status, text)
+
+    async def _request(
+        self, method: str, url: str, content: bytes | None, headers: dict[str, str], left: float
+    ) -> tuple[int, bytes]:
         total = None if content is None else left + 1 + len(content) / _BYTES_S
         timeout = aiohttp.ClientTimeout(total, sock_connect=min(_CONNECT_S, left), sock_read=left + 1)
         # In pieces, a large one does not hold up the event loop.
         data = content if content is None or len(content) < _PIECE_BYTES else io.BytesIO(content)
-        http = await self._session()
-        try:
-            async with http.request(
-                method, url, data=data, headers=headers, timeout=timeout, allow_redirects=False
-            ) as answer:
-                text = await answer.read()
-            if answer.status < 300:
-                return json.loads(text)
-        except (aiohttp.ClientError, asyncio.TimeoutError, ValueError) as error:
-            raise BravoError("unreachable", f"{url}: {error or type(error).__name__}") from error
-        raise _refusal(answer, text)
+        http = (await self._session()).http
+        async with http.request(
+            method, url, data=data, headers=headers, timeout=timeout, allow_redirects=False
+        ) as answer:
+            return answer.status, await answer.read()
 
 
-def _refusal(answer: aiohttp.ClientResponse, text: bytes) -> BravoError:
+def _refusal(url: str, status: int, text: bytes) -> BravoError:
     """What an answer says that is no success."""
     try:
         problem = json.loads(text)
         return BravoError(str(problem["code"]), str(problem["detail"]), problem.get("retry_after_ms"))
     except (ValueError, KeyError, TypeError, AttributeError):
-        code = "unreachable" if answer.status >= 500 else "invalid_argument"
-        return BravoError(code, f"{answer.url} answered {answer.status}, and not as a node of Bravo does")
+        code = "unreachable" if status >= 500 else "invalid_argument"
+        return BravoError(code, f"{url} answered {status}, and not as a node of Bravo does")

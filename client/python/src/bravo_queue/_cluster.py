@@ -34,6 +34,10 @@ class Cluster(Protocol):
         """What a stream of events brings, until it ends. A broken connection goes on where it was."""
         ...
 
+    def url(self, link: str) -> str:
+        """A link of the cluster as a whole URL. Nodes give a path unless they are told their address."""
+        ...
+
     async def close(self) -> None:
         """Lets go of connections."""
         ...

@@ -23,7 +23,10 @@ class BravoError(Exception):
 
 
 class RunFailed(BravoError):
-    """A run ended without a result: `code` is `dead` or `cancelled`, and `detail` its last error."""
+    """A run ended without a result: `code` is `dead` or `cancelled`, and `detail` its last error.
+
+    For a workflow `code` is `failed` or `cancelled`. It is `payload_too_large` if the result cannot be handed over.
+    """
 
 
 class StepFailed(BravoError):

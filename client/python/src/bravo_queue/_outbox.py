@@ -16,8 +16,8 @@ log = logging.getLogger("bravo_queue")
 
 _ITEMS_MAX = 1000
 _BYTES_MAX = 4 << 20
-# A lease call that is about to leave takes acks along.
-_LINGER_S = 0.002
+# The next lease call takes acks along. A busy worker makes one soon, an idle one at once or not at all.
+_LINGER_S, _LINGER_TURNS = 0.002, 2
 _PAUSE_S = 0.5
 
 End = tuple[Job, str]
@@ -27,9 +27,9 @@ End = tuple[Job, str]
 class Outbox:
     """Ends that the cluster has not confirmed; `confirmed` hears when it has."""
 
-    def __init__(self, client: Cluster, confirmed: Callable[[Job], None]) -> None:
+    def __init__(self, client: Cluster, confirmed: Callable[[Job], None], is_busy: Callable[[], bool]) -> None:
         self._client = client
-        self._confirm = confirmed
+        self._confirm, self._is_busy = confirmed, is_busy
         self._open: set[Job] = set()
         self._all_confirmed = asyncio.Event()
         self._all_confirmed.set()
@@ -91,7 +91,10 @@ class Outbox:
     async def _send(self) -> None:
         while True:
             await self._filled.wait()
-            await asyncio.sleep(_LINGER_S)
+            for _ in range(_LINGER_TURNS):
+                await asyncio.sleep(0)
+            if self._is_busy():
+                await asyncio.sleep(_LINGER_S)
             self._filled.clear()
             for kind in self._waiting:
                 while ends := self.take(kind):

@@ -12,11 +12,13 @@ from typing import Any
 BYTES_MAX = 1 << 20
 """The most that a payload or result itself may have."""
 
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
 
 def text_of(value: object, what: str) -> str:
     """The value's JSON. TypeError if it has none."""
     try:
-        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        text = _ENCODER.encode(value)
         if not text.isascii():
             text.encode()
     except (TypeError, ValueError, RecursionError) as error:

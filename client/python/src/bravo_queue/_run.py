@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar, cast
 from urllib.parse import quote
 
 from . import _artifacts as artifacts
+from ._duration import Duration, milliseconds
 from ._errors import BravoError, RunFailed
 from ._payload import encoded
 from ._runs.home import at_home
-from ._runs.scope import digest, present
+from ._runs.outside import awaited, outside
+from ._runs.scope import Scope, present
 from ._types import Types
 
 if TYPE_CHECKING:
     from ._app import App
 
 R = TypeVar("R")
-_PAUSE_S, _PAUSE_MAX_S = 0.02, 2.0
 
 
 class Emitted(NamedTuple):
@@ -33,6 +34,23 @@ class Emitted(NamedTuple):
     kind: str
     step: str
     data: Any
+
+
+class Link(NamedTuple):
+    """A URL that works without an API key, and until when. None: as long as its question is open."""
+
+    url: str
+    expires_at: datetime | None
+
+
+class Question(NamedTuple):
+    """A question that nobody has answered yet. `run.answer(name, value)` does; `schema` is that of the value."""
+
+    run: Run[Any]
+    name: str
+    title: str
+    data: Any
+    schema: Any
 
 
 class Run(Generic[R]):
@@ -54,7 +72,7 @@ class Run(Generic[R]):
             run, key = scope.run, self._parent[1]
             result = await at_home(run, lambda owner: run.children.result(key, f"the result of {key}", owner))
         else:
-            result = await self._end()
+            result = await self._result(scope)
         return cast(R, result if self._types is None else self._types.read(result))
 
     async def stream(self) -> AsyncIterator[Emitted]:
@@ -64,8 +82,19 @@ class Run(Generic[R]):
                 yield Emitted(kind, data.get("step", ""), data.get("data"))
 
     async def answer(self, name: str, value: Any) -> None:
-        """Answers a question. BravoError with the code `conflict` if it has an answer."""
+        """Answers a question. BravoError with the code `conflict` if it has an answer.
+
+        An open question refuses a value that does not fit its schema, with the code `invalid_argument`.
+        """
         await self.signal(name, value)
+
+    async def answer_link(self, name: str, *, ttl: Duration | None = None) -> Link:
+        """A page at which somebody answers this question. BravoError with the code `not_found` if it is not open."""
+        return await self._link(f"/signals/{quote(name, safe='')}/link", ttl)
+
+    async def stream_link(self, *, ttl: Duration | None = None) -> Link:
+        """The run's stream for the EventSource of a browser, for 10 minutes unless `ttl` says otherwise."""
+        return await self._link("/stream/link", ttl)
 
     async def signal(self, name: str, value: Any = None) -> None:
         """Sends a value to the run's `wait_for`. It is kept until one takes it."""
@@ -87,35 +116,35 @@ class Run(Generic[R]):
     def _path(self) -> str:
         return f"/api/v1/jobs/{quote(self.id, safe='')}"
 
-    async def _end(self) -> Any:
-        pause = _PAUSE_S
-        while True:
-            job = await self._app._job(self._path)
-            if job["state"] == "succeeded":
-                # Workers in other languages may give bytes.
-                raw = job.get("result_base64")
-                if raw is not None:
-                    return base64.b64decode(raw)
-                project = job.get("project_id") or "default"
-                return await artifacts.whole(self._app._cluster(), project, job.get("result"))
-            if job["state"] in ("dead", "cancelled"):
-                raise RunFailed(job["state"], job.get("error") or f"run {self.id} is {job['state']}")
-            await asyncio.sleep(pause)
-            pause = min(pause * 1.5, _PAUSE_MAX_S)
-
-    async def _do(self, what: str, path: str, body: str | None = None) -> None:
-        """Makes a call that changes something. Inside of a run it is a step, so that a replay does not repeat it."""
-        scope = present()
+    async def _result(self, scope: Scope | None) -> Any:
         if scope is None:
-            await self._app._cluster().call("POST", self._path + path, body)
-            return
-        run, key = scope.run, scope.key(f"{what}:{digest(f'{self.id}{path} {body}')}")
+            job = await self._app._awaited(self._path, _end)
+        else:
+            job = await awaited(scope, self.id, self._look)
+        if job["state"] != "succeeded":
+            raise RunFailed(job["state"], job["error"] or f"run {self.id} is {job['state']}")
+        # Workers in other languages may give bytes.
+        if job["result_base64"] is not None:
+            return base64.b64decode(job["result_base64"])
+        return await artifacts.whole(self._app._cluster(), job["project_id"] or "default", job["result"])
 
-        async def step(owner: Any) -> Any:
-            return await run.outcome(await run.step(key, f"{what} of run {self.id}", call, owner))
+    async def _look(self) -> dict[str, Any] | None:
+        return await _end(await self._app._cluster().call("GET", self._path))
 
-        async def call() -> str:
-            await run.exchange.cluster.call("POST", self._path + path, body)
-            return '"value":null'
+    async def _link(self, path: str, ttl: Duration | None) -> Link:
+        link = await self._do("link", path, json.dumps({} if ttl is None else {"ttl_ms": milliseconds(ttl)}))
+        until = link.get("expires_at")
+        expires_at = None if until is None else datetime.fromisoformat(until.replace("Z", "+00:00"))
+        return Link(self._app._cluster().url(link["url"]), expires_at)
 
-        await at_home(run, step)
+    async def _do(self, what: str, path: str, body: str | None = None) -> Any:
+        """Makes a call that changes something. Inside of a run it is a step, so that a replay does not repeat it."""
+        about = f"{self.id}{path} {body}"
+        return await outside(what, about, lambda: self._app._cluster().call("POST", self._path + path, body))
+
+
+async def _end(job: Mapping[str, Any]) -> dict[str, Any] | None:
+    """What is kept of a job, if it is over."""
+    if job["state"] not in ("succeeded", "dead", "cancelled"):
+        return None
+    return {name: job.get(name) for name in ("state", "error", "project_id", "result", "result_base64")}

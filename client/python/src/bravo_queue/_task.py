@@ -15,7 +15,7 @@ from ._register import register
 from ._run import Run
 from ._runs.scope import Scope, digest, present
 from ._runs.steps import called
-from ._types import Types, canonical
+from ._types import Types
 
 if TYPE_CHECKING:
     from ._app import App
@@ -76,10 +76,11 @@ class Task(Generic[P, C, R]):
     async def run(self, *args: P.args, **kwargs: P.kwargs) -> R:
         """Runs the function on a worker, and waits for its result.
 
-        Where the caller is itself a run, this one ends with it, and no worker is held for the wait.
+        Where the caller is itself a run, no worker is held for the wait, and this one ends with it unless it has a
+        unique, run or order key.
         """
         scope = present()
-        if scope is None:
+        if scope is None or self._is_shared:
             return await (await self.start(*args, **kwargs)).result()
         return cast(R, await run_child(scope, self, args, kwargs))
 
@@ -105,6 +106,7 @@ class Task(Generic[P, C, R]):
         delay: Duration | None = None,
         priority: int | None = None,
         unique_key: str | None = None,
+        run_key: str | None = None,
         order_key: str | None = None,
         metadata: Mapping[str, Any] | None = None,
         key: str | None = None,
@@ -112,12 +114,17 @@ class Task(Generic[P, C, R]):
         """The same task with options for its runs.
 
         They start after `delay`. Of those that wait, the highest `priority` of 0 to 9 goes first. While a run with a
-        `unique_key` is not over, `start` gives that one again. Runs with the same `order_key` go one after the other.
-        `metadata` is a JSON object that is kept with the job.
+        `unique_key` is not over, `start` gives that one again; with a `run_key` also after its end, as long as the
+        cluster keeps it. Runs with the same `order_key` go one after the other. `metadata` is a JSON object that is
+        kept with the job.
 
         `key` names a step in its run's journal, in place of the task's name and a digest of the arguments.
         """
-        fields = {"priority": priority, "unique_key": unique_key, "order_key": order_key}
+        if unique_key is not None and run_key is not None:
+            raise ValueError("a run has a unique_key or a run_key, not both")
+        fields: dict[str, Any] = {"priority": priority, "unique_key": unique_key, "order_key": order_key}
+        if run_key is not None:
+            fields |= {"unique_key": run_key, "unique_while_kept": True}
         fields["delay_ms"] = None if delay is None else milliseconds(delay)
         if metadata is not None:
             if "task" in metadata:
@@ -125,8 +132,15 @@ class Task(Generic[P, C, R]):
             fields["metadata"] = self._fields.get("metadata", {}) | dict(metadata)
         task = copy.copy(self)
         task._fields = self._fields | {name: value for name, value in fields.items() if value is not None}
+        if unique_key is not None:
+            task._fields.pop("unique_while_kept", None)
         task._key = key or self._key
         return task
+
+    @property
+    def _is_shared(self) -> bool:
+        """Whether its runs have a key that holds across their queue. Such a run is nobody's child."""
+        return "unique_key" in self._fields or "order_key" in self._fields
 
     @property
     def _function(self) -> Callable[..., Any]:
@@ -140,8 +154,7 @@ class Task(Generic[P, C, R]):
         """Names a call in the journal of the run that makes it."""
         if self._key is not None:
             return scope.key(self._key)
-        arguments = canonical(self._types.signature, *self._types.plain(args, kwargs))
-        return scope.key(f"{self.name}:{digest(arguments)}")
+        return scope.key(f"{self.name}:{digest(self._types.canonical(args, kwargs))}")
 
     def _shown(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
         """A call as people read it."""

@@ -13,18 +13,21 @@ from typing import TYPE_CHECKING, Any
 from ._duration import Duration, milliseconds
 from ._heartbeat import Heartbeat
 from ._memory import Memory
+from ._memory.job import WORKFLOWS
 from ._runs.batch import apart
 from ._runs.exchange import Exchange
 from ._runs.idle import tasks_known
 from ._runs.replays import Replays
+from ._task import Task
 from ._worker import Worker
 
 if TYPE_CHECKING:
     from ._app import App
-    from ._task import Task
 
 _CONCURRENCY = 100
-_PATIENCE_S = 1.0
+_PATIENCE_S, _LOOK_S = 1.0, 0.05
+
+Functions = Mapping[str, Callable[..., Any]]
 
 
 class TestCluster:
@@ -53,20 +56,22 @@ class TestCluster:
 
 
 @asynccontextmanager
-async def tested(app: App, functions: Mapping[str, Callable[..., Any]], replay: bool) -> AsyncIterator[TestCluster]:
-    """Works meanwhile, with some functions in the place of the tasks with their names."""
+async def tested(app: App, functions: Functions, workflows: Functions, replay: bool) -> AsyncIterator[TestCluster]:
+    """Works meanwhile, with some functions in the place of the tasks and workflows with their names."""
     if unknown := functions.keys() - app._tasks.keys():
         raise ValueError(f"there is no task named {unknown.pop()!r}")
     if app._memory is not None:
         raise RuntimeError("the app is in a test already")
-    memory = app._memory = Memory()
     app._replaced = {name: _alike(app._tasks[name], function) for name, function in functions.items()}
+    memory = app._memory = Memory()
+    memory.workflows = set(workflows)
+    tasks = app._tasks | {WORKFLOWS: _in_place_of(app, workflows)}
     exchange = Exchange(
-        memory, 30_000, 0, _PATIENCE_S, lambda: memory.jobs.now_ms / 1000, Replays() if replay else None
+        memory, 30_000, 0, _PATIENCE_S, lambda: memory.jobs.now_ms / 1000, Replays() if replay else None, _LOOK_S
     )
-    queues = sorted({task.queue for task in app._tasks.values()})
+    queues = sorted({task.queue for task in tasks.values()})
     with tasks_known(asyncio.get_running_loop()):
-        worker = Worker(app._tasks, exchange, _Heartbeat(lambda: memory, 30), queues, _CONCURRENCY, 0)
+        worker = Worker(tasks, exchange, _Heartbeat(lambda: memory, 30), queues, _CONCURRENCY, 0)
         work = apart(worker.run(asyncio.Event()))
         try:
             yield TestCluster(memory)
@@ -75,6 +80,19 @@ async def tested(app: App, functions: Mapping[str, Callable[..., Any]], replay: 
             with contextlib.suppress(asyncio.CancelledError):
                 await work
             app._memory, app._replaced = None, {}
+
+
+def _in_place_of(app: App, workflows: Functions) -> Task[Any, Any, Any]:
+    """The task that does the jobs which stand for workflows."""
+
+    async def workflow(name: str, input: Any) -> dict[str, Any]:
+        results = workflows[name](input)
+        results = await results if inspect.isawaitable(results) else results
+        if not isinstance(results, dict):
+            raise TypeError(f"the function for workflow {name!r} gives no dict of results by the ids of its tasks")
+        return results
+
+    return Task(app, workflow, WORKFLOWS, WORKFLOWS, 0, None)
 
 
 def _alike(task: Task[Any, Any, Any], function: Callable[..., Any]) -> Callable[..., Any]:

@@ -22,6 +22,7 @@ from typing import Any
 from ._payload import text_of
 
 _MADE = (datetime.date, datetime.time, datetime.timedelta, decimal.Decimal, uuid.UUID, pathlib.PurePath, set, frozenset)
+_SORTED = json.JSONEncoder(sort_keys=True, ensure_ascii=False, separators=(",", ":"))
 
 
 class Types:
@@ -43,6 +44,18 @@ class Types:
         """Arguments as the function wants them, of what JSON had. ValueError if they do not fit."""
         return self._each(args, kwargs, lambda adapter, value: adapter.validate_python(value))
 
+    def canonical(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
+        """The same text for the same arguments, by position or by name."""
+        args, kwargs = self.plain(args, kwargs)
+        if not kwargs and self._names is not None and len(args) == len(self._names):
+            arguments = dict(zip(self._names, args, strict=True))
+        else:
+            arguments = self.signature.bind(*args, **kwargs).arguments
+        try:
+            return _SORTED.encode(arguments)
+        except (TypeError, ValueError, RecursionError) as error:
+            raise TypeError(f"a step whose arguments are not JSON needs a name, by options(key=…): {error}") from error
+
     def written(self, result: Any) -> str:
         """The result's JSON."""
         if (adapter := self._adapters.get("return")) is not None:
@@ -53,6 +66,12 @@ class Types:
         """The result, of what JSON had."""
         adapter = self._adapters.get("return")
         return result if adapter is None else adapter.validate_python(result)
+
+    @functools.cached_property
+    def _names(self) -> list[str] | None:
+        """Those of the parameters, if each takes one argument by position. Binding such a call by hand is quicker."""
+        parameters = self.signature.parameters
+        return list(parameters) if all(one.kind <= one.POSITIONAL_OR_KEYWORD for one in parameters.values()) else None
 
     @functools.cached_property
     def _adapters(self) -> dict[str, Any]:
@@ -89,15 +108,6 @@ class Types:
             [changed(name, value) for name, value in zip(names, args, strict=False)],
             {name: changed(name if name in self.signature.parameters else more, kwargs[name]) for name in kwargs},
         )
-
-
-def canonical(signature: inspect.Signature, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
-    """The same text for the same arguments, by position or by name."""
-    arguments = signature.bind(*args, **kwargs).arguments
-    try:
-        return json.dumps(arguments, sort_keys=True, ensure_ascii=False, separators=(",", ":"))
-    except (TypeError, ValueError, RecursionError) as error:
-        raise TypeError(f"a step whose arguments are not JSON needs a name, by options(key=…): {error}") from error
 
 
 def _is_made(hint: Any) -> bool:

@@ -13,6 +13,7 @@ from ._job import STOPPED, Job
 from ._leases import Leases
 from ._outbox import Outbox
 from ._runs.exchange import Exchange
+from ._slots import Slots
 from ._task import Task
 
 log = logging.getLogger("bravo_queue")
@@ -39,11 +40,11 @@ class Worker:
         self._tasks, self._queues = tasks, queues
         self._grace_s = grace_s
         self._id = f"{socket.gethostname()[:100]}-{os.getpid()}-{uuid.uuid4().hex[:6]}"
-        self._slots = asyncio.Semaphore(concurrency)
+        self._slots = Slots(concurrency)
         self._running: dict[asyncio.Task[None], Job] = {}
         self._exchange = exchange
         self._heartbeat = heartbeat
-        self._outbox = Outbox(exchange.cluster, heartbeat.remove)
+        self._outbox = Outbox(exchange.cluster, heartbeat.remove, lambda: bool(self._running))
         asked = {"worker_id": self._id, "capacity": concurrency, "lease_ms": exchange.lease_ms}
         self._leases = Leases(exchange.cluster, self._outbox, asked, self._give_back)
 
@@ -80,17 +81,12 @@ class Worker:
     async def _poll(self, queue: str) -> None:
         """Takes jobs of one queue while there are free slots. Queues take turns at these."""
         while True:
-            await self._slots.acquire()
-            free = 1
-            while not self._slots.locked():
-                await self._slots.acquire()
-                free += 1
+            free = await self._slots.take_all()
             leased: list[dict[str, Any]] = []
             try:
                 leased = await self._leases.take(queue, free, _WAIT_S if len(self._queues) == 1 else 0)
             finally:
-                for _ in range(free - len(leased)):
-                    self._slots.release()
+                self._slots.release(free - len(leased))
             for job in leased:
                 self._start(job)
             if not leased and len(self._queues) > 1:
@@ -99,11 +95,10 @@ class Worker:
     async def _wait(self, queue: str) -> None:
         """Waits for the first job of an idle queue without a slot, which other queues may use meanwhile."""
         for job in await self._leases.take(queue, 1, _WAIT_S):
-            if self._slots.locked():
-                self._give_back(job)
-            else:
-                await self._slots.acquire()
+            if self._slots.take_one():
                 self._start(job)
+            else:
+                self._give_back(job)
 
     def _start(self, leased: dict[str, Any]) -> None:
         job = Job(leased, self._tasks, self._exchange)

@@ -7,6 +7,8 @@ from typing import Any
 
 Json = dict[str, Any]
 WAITING, LEASED, OVER = ("ready", "scheduled", "parked"), "leased", ("succeeded", "dead", "cancelled")
+WORKFLOWS = "~workflows"
+"""The queue of the jobs that stand for workflows. Their payload has a workflow's name and its input."""
 
 
 @dataclass(eq=False)
@@ -56,6 +58,13 @@ class Job:
     @property
     def is_over(self) -> bool:
         return self.state in OVER
+
+    @property
+    def status(self) -> str:
+        """Its state, in the words of a workflow if it stands for one."""
+        if self.fields["queue"] != WORKFLOWS or self.state in ("succeeded", "cancelled"):
+            return self.state
+        return "failed" if self.state == "dead" else "running"
 
     def write(self, key: str, at_ms: int, **fields: Any) -> Json:
         """Adds an entry to the journal."""

@@ -37,10 +37,8 @@ class Jobs:
         """Takes in a job."""
         unique = fields.get("unique_key")
         for other in self._jobs.values() if unique else ():
-            if not other.is_over and (other.fields["queue"], other.fields.get("unique_key")) == (
-                fields["queue"],
-                unique,
-            ):
+            holds = not other.is_over or other.fields.get("unique_while_kept")
+            if holds and (other.fields["queue"], other.fields.get("unique_key")) == (fields["queue"], unique):
                 return {"id": other.id, "state": other.state, "duplicate": True}
         run_at_ms = time_ms(fields["run_at"]) if fields.get("run_at") else self.now_ms + (fields.get("delay_ms") or 0)
         number = len(self._jobs) + 1
@@ -175,7 +173,7 @@ class Jobs:
             raw = job.result.get("result_base64")
             end = {"value": job.result.get("result")} if raw is None else {"value_base64": raw}
         else:
-            end = {"error": {"code": job.state, "detail": job.error}}
+            end = {"error": {"code": job.status, "detail": job.error}}
         parent.write(job.parent_key, self.now_ms, **end)
         if job.parent_key in parent.waits:
             self.wake(parent)

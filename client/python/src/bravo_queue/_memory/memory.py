@@ -32,10 +32,16 @@ class Memory:
         self._served: set[str] = set()
         self._answers: dict[str, Json] = {}
         self.artifacts: dict[str, list[Any]] = {}
+        self.workflows: set[str] = set()
+        """The names of those that a test has a function for."""
         self.jobs: Jobs = Jobs(round(time.time() * 1000), self._changed)
 
     async def close(self) -> None:
         """There is nothing to close."""
+
+    def url(self, link: str) -> str:
+        """A URL that leads nowhere."""
+        return f"http://bravo.invalid{link}"
 
     async def call(
         self,

@@ -8,10 +8,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .._errors import BravoError
 from . import runs
-from .job import Json
+from .job import WORKFLOWS, Json, time_text
 
 if TYPE_CHECKING:
     from .memory import Memory
+
+_STREAM_LINK_MS = 600_000
 
 
 class Call(NamedTuple):
@@ -76,6 +78,51 @@ def _get_artifact(memory: Memory, call: Call) -> Any:
     return versions[version - 1]
 
 
+def _link(memory: Memory, call: Call) -> Json:
+    job = memory.jobs.get(call.parts[0])
+    ttl_ms, path = call.body.get("ttl_ms"), f"/api/v1/jobs/{job.id}/stream"
+    if len(call.parts) == 1:
+        ttl_ms = ttl_ms or _STREAM_LINK_MS
+    elif any((one["job_id"], one["name"]) == (job.id, call.parts[1]) for one in runs.questions(memory.jobs)):
+        path = "/answer"
+    else:
+        raise BravoError("not_found", f"run {job.id} has no open question {call.parts[1]!r}")
+    return {"url": f"{path}?token=test", "expires_at": ttl_ms and time_text(memory.jobs.now_ms + ttl_ms)}
+
+
+def _questions(memory: Memory, call: Call) -> Json:
+    project = call.query.get("project_id")
+    questions = [one for one in runs.questions(memory.jobs) if project in (None, one["project_id"])]
+    return {"questions": questions, "next_cursor": None}
+
+
+def _job_for(memory: Memory, workflow: Json) -> Json:
+    """The job that stands for a workflow."""
+    if (name := workflow["name"]) not in memory.workflows:
+        raise BravoError("not_found", f"the test has no function for workflow {name!r}: app.test(workflows=…) takes it")
+    return {"queue": WORKFLOWS, "max_attempts": 1, "payload": [name, workflow.get("input")]}
+
+
+def _start_workflow(memory: Memory, call: Call) -> Json:
+    return {"id": memory.jobs.enqueue(_job_for(memory, call.body))["id"], "status": "running"}
+
+
+def _start_child_workflow(memory: Memory, call: Call) -> Json:
+    child = call.body | {"job": _job_for(memory, call.body["workflow"])}
+    answer = runs.start_children(memory.jobs, memory.jobs.get(call.parts[0]), call.body | {"jobs": [child]})
+    return {"id": answer["jobs"][0]["id"], "status": "running"}
+
+
+async def _read_workflow(memory: Memory, call: Call) -> Json:
+    job = await _read(memory, call)
+    tasks = [{"id": id, "result": result} for id, result in (job["result"] or {}).items()]
+    return job | {"status": memory.jobs.get(job["id"]).status, "tasks": tasks}
+
+
+def _signal(memory: Memory, call: Call) -> Json:
+    return runs.signal(memory.jobs, memory.jobs.get(call.parts[0]), call.parts[1], call.body)
+
+
 def _items(name: str, do: Callable[[Memory], Callable[[Json], Json]]) -> Callable[[Memory, Call], Json]:
     """A call with many items, each of which succeeds or fails by itself."""
     return lambda memory, call: {"results": memory.each(do(memory), call.body[name])}
@@ -91,16 +138,21 @@ ROUTES: dict[str, Callable[[Memory, Call], Any]] = {
     r"POST /api/v1/jobs/park": _items("parks", lambda memory: partial(runs.park, memory.jobs)),
     r"GET /api/v1/jobs/([^/]+)": _read,
     r"GET /api/v1/jobs/([^/]+)/journal": _journal,
-    r"POST /api/v1/jobs/([^/]+)/cancel": _cancel,
+    r"POST /api/v1/(?:jobs|workflows)/([^/]+)/cancel": _cancel,
     r"POST /api/v1/jobs/([^/]+)/retry": _retry,
     r"POST /api/v1/jobs/([^/]+)/stream": _emit,
     r"POST /api/v1/jobs/([^/]+)/children": lambda memory, call: runs.start_children(
         memory.jobs, memory.jobs.get(call.parts[0]), call.body
     ),
-    r"POST /api/v1/jobs/([^/]+)/signals/([^/]+)": lambda memory, call: runs.signal(
-        memory.jobs, memory.jobs.get(call.parts[0]), call.parts[1], call.body
-    ),
-    r"GET /api/v1/questions": lambda memory, _: {"questions": runs.questions(memory.jobs), "next_cursor": None},
+    r"POST /api/v1/(?:jobs|workflows)/([^/]+)/signals/([^/]+)": _signal,
+    r"POST /api/v1/jobs/([^/]+)/signals/([^/]+)/link": _link,
+    r"POST /api/v1/jobs/([^/]+)/stream/link": _link,
+    r"POST /api/v1/jobs/([^/]+)/workflows": _start_child_workflow,
+    r"POST /api/v1/workflows": _start_workflow,
+    r"GET /api/v1/workflows/([^/]+)": _read_workflow,
+    r"GET /api/v1/questions": _questions,
+    # Nobody else is there who would use it.
+    r"PUT /api/v1/templates/([^/]+)": lambda _memory, _call: {},
     r"PUT /api/v1/artifacts/(.+)": _put_artifact,
     r"GET /api/v1/artifacts/(.+)": _get_artifact,
 }

@@ -35,6 +35,8 @@ class Batch:
         self._waiting: list[tuple[str, asyncio.Future[Any]]] = []
         self._free = calls
         self._is_gathering = False
+        self._was_alone = False
+        """The last call had one item, so the next one probably has nobody to wait for."""
 
     def send(self, item: str) -> asyncio.Future[Any]:
         """Its answer. What may pass is tried again until the caller gives up."""
@@ -49,9 +51,10 @@ class Batch:
     async def _send(self) -> None:
         try:
             while self._waiting:
-                for _ in range(_TURNS):
+                for _ in range(0 if self._was_alone else _TURNS):
                     await asyncio.sleep(0)
                 taken, self._is_gathering = self._taken(), False
+                self._was_alone = len(taken) == 1
                 await self._sent(taken)
         finally:
             self._free += 1
@@ -78,7 +81,8 @@ class Batch:
                     log.warning("runs wait for the cluster: %s", error)
                     await asyncio.sleep(_PAUSE_S)
                 elif len(items) == 1:
-                    items[0][1].set_exception(error)
+                    if not items[0][1].done():
+                        items[0][1].set_exception(error)
                 else:
                     # One that cannot be taken holds up no others.
                     for item in items:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
 
 from .. import _artifacts as artifacts
 from .._errors import BravoError
 from .batch import Batch
 from .caught import Owner
 from .journal import Entry
+from .scope import digest
 
 if TYPE_CHECKING:
     from .execution import Execution
@@ -31,7 +33,7 @@ class Children:
     async def start(self, key: str, options: str, payload: str, is_detached: bool, owner: Owner) -> str:
         """The id of the child, which is the same one in a replay. `options` are what an enqueue takes beside it."""
         if key not in self._ids:
-            await self._run.ready(owner)
+            await self._run.begin_new(key, owner)
             journal = self._run.journal
             path = journal.path(f"{key}/~arguments")
             payload = await artifacts.kept(self._run.exchange.cluster, journal.project, path, payload)
@@ -45,6 +47,24 @@ class Children:
                 raise
         return self._ids[key]
 
+    async def start_workflow(self, key: str, workflow: str, is_detached: bool, owner: Owner) -> str:
+        """The id of a workflow that is a child. `workflow` is the JSON that starts it."""
+        if key not in self._ids:
+            await self._run.begin_new(key, owner)
+            journal = self._run.journal
+            head = json.dumps({"lease_token": journal.token, "key": key, "detached": is_detached})[:-1]
+            path = f"/api/v1/jobs/{quote(journal.id, safe='')}/workflows"
+            try:
+                answer = await self._run.exchange.insist(path, f'{head},"workflow":{workflow}}}')
+            except BravoError as error:
+                # What is not found here is a template, as a rule, and that is for the code to hear.
+                if error.code == "lease_lost":
+                    self._run.hear({"ok": False, "code": error.code})
+                raise
+            self._ids[key] = answer["id"]
+            self._note({key: answer["id"]})
+        return self._ids[key]
+
     def forget(self) -> bool:
         """Forgets those that an earlier execution started. False if there are none."""
         started = [key for key in self._run.journal.entries if key.startswith(_STARTED)]
@@ -55,17 +75,29 @@ class Children:
     async def result(self, key: str, label: str, owner: Owner) -> Any:
         """What the child returned, or its failure."""
         result = await self._run.outcome(await self.end(key, label, owner))
-        return await artifacts.whole(self._run.exchange.cluster, self._run.journal.project, result)
+        return await self._whole(result)
+
+    async def results(self, key: str, owner: Owner) -> dict[str, Any]:
+        """What the tasks of a workflow returned, or its failure."""
+        results = await self._run.outcome(await self.end(key, key, owner))
+        return {id: await self._whole(result) for id, result in results.items()}
 
     async def end(self, key: str, label: str, owner: Owner) -> Entry:
         """The entry that the child leaves."""
         return await self._run.wait(key, label, {"child": True}, None, owner)
 
+    async def _whole(self, result: Any) -> Any:
+        with self._run.order.loading():
+            return await artifacts.whole(self._run.exchange.cluster, self._run.journal.project, result)
+
     async def _call(self, items: list[str]) -> list[Any]:
         journal = self._run.journal
         answer = await self._run.exchange.of_run(journal.id, journal.token, "children", "jobs", items)
         jobs: list[Any] = answer["jobs"]
-        # A replay need not send them all again.
-        ids = json.dumps({job["key"]: job["id"] for job in jobs})
-        journal.note_value(f"{_STARTED}{journal.token}:{jobs[0]['key']}", ids)
+        self._note({job["key"]: job["id"] for job in jobs})
         return jobs
+
+    def _note(self, ids: dict[str, str]) -> None:
+        """A replay need not send them all again. The first key is digested, since it may be as long as a key can be."""
+        journal = self._run.journal
+        journal.note_value(f"{_STARTED}{journal.token}:{digest(next(iter(ids)))}", json.dumps(ids))

@@ -11,6 +11,7 @@ from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NoReturn, TypeVar
 
+from .._client import PASSING
 from .._errors import BravoError, Fail, RetryLater, RunFailed
 from . import cancel, failure
 from .cancel import Cancel
@@ -18,8 +19,9 @@ from .caught import Failures, Owner
 from .children import Children
 from .emitted import Emitted
 from .exchange import Exchange
-from .idle import computes
+from .idle import awaits_all, computes
 from .journal import Entry, Journal
+from .order import NEW, Order
 from .scope import SCOPE, Scope
 from .waits import Waits
 
@@ -48,6 +50,7 @@ class Execution:
         self._main: asyncio.Task[Any] | None = None
         self._tasks: dict[Any, asyncio.Task[Any] | None] = {}
         self._threads: set[int] = set()
+        self._is_replay = False
         self.failures = Failures()
 
     # Most jobs are no more than one call, and do not pay for the rest.
@@ -67,6 +70,11 @@ class Execution:
         """What goes to those who watch."""
         return Emitted(self)
 
+    @functools.cached_property
+    def order(self) -> Order:
+        """Which task gets its entry next."""
+        return Order(self._may_race, self.waits.look)
+
     async def begin(self, code: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs the code to its end, or until it is dropped."""
         try:
@@ -76,6 +84,7 @@ class Execution:
         self.check()
         self._main = asyncio.current_task()
         self._tasks[self._main] = None
+        self._is_replay = bool(self.journal.entries)
         is_cancelled, self.cancelled = self.cancelled.is_known, Cancel(self.journal.entries, self._tell_cancel)
         if is_cancelled:
             self.cancelled.wanted()
@@ -86,8 +95,7 @@ class Execution:
             try:
                 result = await code()
             finally:
-                if "emitted" in self.__dict__ and not self.is_dropped:
-                    await self.emitted.sent()
+                await self.flush_emitted()
             self.compare()
             return result
         except BaseException:
@@ -97,6 +105,11 @@ class Execution:
             raise
         finally:
             self.is_ended = True
+
+    async def flush_emitted(self) -> None:
+        """Returns when all is sent that the code emitted: without the lease it would be refused."""
+        if "emitted" in self.__dict__ and not self.is_dropped:
+            await self.emitted.sent()
 
     def adopt(self, task: asyncio.Task[Any], scope: Scope) -> None:
         """Knows of a task that the code started, until it ends."""
@@ -128,10 +141,35 @@ class Execution:
 
     def computes(self) -> bool | None:
         """Whether the code can go on before something comes that it waits for. None if it awaits something unknown."""
-        if self._threads:
+        if self._threads or self.order.is_busy:
             return True
         found = [computes(task, self.waits.futures, self._tasks) for task in self._tasks]
         return True if True in found else None if None in found else False
+
+    def _may_race(self) -> bool:
+        """Whether some task does not just wait for all that it started, and so may notice which of them ends first."""
+        starters = set(self._tasks.values())
+        return not all(task is None or task.done() or awaits_all(task) for task in starters)
+
+    async def _in_turn(self, entry: Entry) -> Entry:
+        """The entry, once the code has got those before it."""
+        if len(self._tasks) > 1:
+            await self.order.turn(entry["number"])
+        return entry
+
+    async def _found(self, key: str, label: str) -> Entry | None:
+        """As `find`, in the order of the journal. What is new waits until the rest of the code has caught up."""
+        if self._is_replay and len(self._tasks) > 1:
+            entry = self.journal.entries.get(key)
+            await self.order.turn(NEW if entry is None else entry["number"])
+        return self.find(key, label)
+
+    async def begin_new(self, key: str, owner: Owner) -> None:
+        """Returns when this task or thread may start the child that is to have this key."""
+        if self._is_replay and len(self._tasks) > 1:
+            await self.order.turn(NEW)
+        self.cancelled.is_new(key)
+        await self.ready(owner)
 
     def drop(self) -> None:
         """Nothing that the code still does concerns the cluster: the run is another's, or goes on later."""
@@ -176,7 +214,7 @@ class Execution:
 
     async def step(self, key: str, label: str, work: Callable[[], Coroutine[Any, Any, str]], owner: Owner) -> Entry:
         """The entry of a step. If there is none, `work` does it, and gives the entry's members."""
-        entry = self.find(key, label)
+        entry = await self._found(key, label)
         if entry is not None and "began" not in entry:
             return entry
         await self.ready(owner)
@@ -189,17 +227,20 @@ class Execution:
             raise self.failed(key, error, owner) from error.__cause__
         self.failures.forget(key)
         entry = await self.write(key, f'"took_ms":{int((time.monotonic() - began) * 1000)},{fields}')
+        if self.waits.has_foreign:
+            await self.waits.catch_up()
+            entry = self.journal.entries[key]
         self.waits.look()
         if self.exchange.replays is not None:
             await self.waits.anew()
-        return entry
+        return await self._in_turn(entry)
 
     async def wait(self, key: str, label: str, fields: dict[str, Any], seconds: float | None, owner: Owner) -> Entry:
         """Waits for what the cluster will say under this key. A timer has no `fields`."""
-        entry = self.find(key, label)
+        entry = await self._found(key, label)
         if entry is None:
             await self.ready(owner)
-            entry = await self.waits.wait(key, fields, seconds)
+            entry = await self._in_turn(await self.waits.wait(key, fields, seconds))
         return entry
 
     async def sleep(self, key: str, seconds: float) -> None:
@@ -235,7 +276,10 @@ class Execution:
     async def outcome(self, entry: Entry) -> Any:
         """The value of an entry, or its exception."""
         if (error := entry.get("error")) is None:
-            return await self.journal.value(entry)
+            if entry.get("artifact") is None:
+                return await self.journal.value(entry)
+            with self.order.loading():
+                return await self.journal.value(entry)
         if "code" in error:
             raise RunFailed(error["code"], error.get("detail") or "it left no error")
         raise failure.read(error)
@@ -253,6 +297,9 @@ class Execution:
 
     def refuse(self, error: BravoError) -> NoReturn:
         """Ends the run, since the cluster refused something: for good if it will do so again."""
-        self.problem = Fail(str(error)) if error.code in _FINAL else error
+        if error.code in PASSING:
+            self.problem = RetryLater("1s")
+        else:
+            self.problem = Fail(str(error)) if error.code in _FINAL else error
         self.drop()
         raise asyncio.CancelledError("the run is over")

@@ -64,6 +64,16 @@ def computes(task: asyncio.Task[Any], waits: Container[Any], tasks: Container[An
     return False if is_group or place[0] in _LOCKS else None
 
 
+def awaits_all(task: asyncio.Task[Any]) -> bool:
+    """Whether a task goes on only when all of several others have ended, as in `gather`."""
+    if getattr(getattr(task, "_fut_waiter", None), "_children", None) is not None:
+        return True
+    frame = _innermost(task.get_coro())
+    if frame is None:
+        return False
+    return frame.f_code.co_name == "__aexit__" or frame.f_locals.get("return_when") == asyncio.ALL_COMPLETED
+
+
 def has_timeout(loop: asyncio.AbstractEventLoop, run: object) -> bool:
     """Whether the code has set a timeout of asyncio, which would be forgotten with its process."""
     # Event loops other than asyncio's own do not tell.

@@ -15,7 +15,7 @@ from .batch import apart
 from .exchange import Exchange
 
 Entry = dict[str, Any]
-"""As the cluster gives it: `key`, and one of `value`, `value_base64`, `error`, `artifact`, `began` and `timed_out`."""
+"""As the cluster has it: `key`, `number`, and `value`, `value_base64`, `error`, `artifact`, `began` or `timed_out`."""
 
 # An entry may have 256 KiB, with its key and the rest.
 _VALUE_BYTES_MAX = 200 << 10
@@ -35,20 +35,35 @@ class Journal:
         self._page: Mapping[str, Any] = leased.get("journal") or {}
         self._unwritten: dict[str, str] = {}
         self._writing: asyncio.Task[Mapping[str, Any]] | None = None
+        self._last = 0
+        """The highest number of an entry. Those that this worker wrote are guessed until they are read."""
+        self._read = 0
+        """The number up to which all entries were read."""
 
     async def read(self) -> None:
         """Reads what a lease has no room for."""
         page, self._page = self._page, {}
-        while page:
-            self.entries.update((entry["key"], entry) for entry in page["entries"])
-            if page.get("next") is None:
-                break
-            path = f"/api/v1/jobs/{quote(self.id, safe='')}/journal?after={page['next']}"
+        if page:
+            self._add_page(page)
+            if page.get("next") is not None:
+                await self.read_on()
+
+    async def read_on(self) -> None:
+        """Reads what came since, such as the ends of children."""
+        while True:
+            path = f"/api/v1/jobs/{quote(self.id, safe='')}/journal?after={self._read}"
             page = await self._exchange.cluster.call("GET", path)
+            self._add_page(page)
+            if page.get("next") is None:
+                return
+
+    def _add_page(self, page: Mapping[str, Any]) -> None:
+        self.add(page)
+        self._read = max(self._read, page.get("next") or 0, *(entry["number"] for entry in page["entries"]))
 
     def note(self, key: str, fields: str) -> None:
         """Takes an entry that is written before anything else begins. Entries are the JSON of their members."""
-        self.entries[key] = _entry(key, fields)
+        self._add_own(key, fields)
         self._unwritten[key] = fields
 
     def note_value(self, key: str, text: str) -> None:
@@ -60,9 +75,10 @@ class Journal:
         """Writes entries. Where a key has one already, that one counts. The answer says how the lease stands."""
         items = [f'{{"key":{json.dumps(key)},{fields}}}' for key, fields in entries.items()]
         lease = f'"id":{json.dumps(self.id)},"lease_token":{self.token},"lease_ms":{self._exchange.lease_ms}'
-        answer: Mapping[str, Any] = await self._exchange.journals.send(f'{{{lease},"entries":[{",".join(items)}]}}')
+        answer: Mapping[str, Any] = await self._exchange.write(f'{{{lease},"entries":[{",".join(items)}]}}')
         if answer["ok"]:
-            self.entries.update((key, _entry(key, fields)) for key, fields in entries.items())
+            for key, fields in entries.items():
+                self._add_own(key, fields)
             self.add(answer)
         return answer
 
@@ -85,7 +101,13 @@ class Journal:
 
     def add(self, answer: Mapping[str, Any]) -> None:
         """Takes in entries that an answer brings."""
-        self.entries.update((entry["key"], entry) for entry in answer.get("entries") or [])
+        for entry in answer.get("entries") or ():
+            self.entries[entry["key"]] = entry
+            self._last = max(self._last, entry["number"])
+
+    def _add_own(self, key: str, fields: str) -> None:
+        self._last += 1
+        self.entries[key] = json.loads(f'{{"key":{json.dumps(key)},"number":{self._last},{fields}}}')
 
     async def packed(self, key: str, text: str) -> str:
         """An entry's members for a value, given as JSON. A large value becomes an artifact."""
@@ -105,8 +127,3 @@ class Journal:
         if (artifact := entry.get("artifact")) is None:
             return entry.get("value")
         return await artifacts.get(self._exchange.cluster, self.project, artifact)
-
-
-def _entry(key: str, fields: str) -> Entry:
-    entry: Entry = json.loads(f'{{"key":{json.dumps(key)},{fields}}}')
-    return entry

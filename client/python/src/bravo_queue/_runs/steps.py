@@ -99,14 +99,19 @@ class Step:
         run, types = self._run, self._work.types
         if not self._work.is_once:
             return await run.journal.packed(self._key, types.written(await self._tried()))
-        entry = await run.write(self._key, '"began":true')
-        if entry.get("lease_token", run.journal.token) != run.journal.token:
-            raise Unknown(self._key)
+        await self._begin_once()
         try:
             return await run.journal.packed(self._key, types.written(await self._tried()))
         except Exception as error:
             # It is not done again, so its failure is for good.
             return f'"error":{failure.written(error)}'
+
+    async def _begin_once(self) -> None:
+        """Writes that an attempt begins. Only one that said that it did nothing, by RetryLater, has a successor."""
+        run, count = self._run, self._pauses("declined")
+        entry = await run.write(f"{self._key}/~began#{count}" if count else self._key, '"began":true')
+        if entry.get("lease_token", run.journal.token) != run.journal.token:
+            raise Unknown(self._key)
 
     async def _tried(self) -> Any:
         """The function's result, after as many attempts as the task has. Pauses between them are waits of the run."""
@@ -117,7 +122,11 @@ class Step:
                 return await self._attempt()
             except RetryLater as later:
                 laters += 1
+                if work.is_once:
+                    await run.write(f"{self._key}/~declined#{self._pauses('declined') + 1}", '"value":null')
                 await run.sleep(f"{self._key}/~later#{laters}", later._pause_ms / 1000)
+                if work.is_once:
+                    await self._begin_once()
             except Exception as error:
                 failures += 1
                 if work.is_once or work.is_final(error) or failures > work.retries:
@@ -138,16 +147,17 @@ class Step:
         context.run(SCOPE.set, scope)
         call = Call(self._work.function, list(self._args), self._kwargs)
         attempt = context.run(asyncio.ensure_future, call.result())
-        late = asyncio.Event()
+        is_late = False
 
         def stop() -> None:
-            late.set()
+            nonlocal is_late
+            is_late = True
             attempt.cancel()
 
         timer = None if self._work.timeout_s is None else self._run.loop.call_later(self._work.timeout_s, stop)
         try:
             await asyncio.wait([attempt])
-            if late.is_set():
+            if is_late:
                 raise TimeoutError(f"{self._work.name} took longer than {self._work.timeout_s:g} s")
             return attempt.result()
         finally:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import json
 import logging
 import math
@@ -25,7 +26,11 @@ log = logging.getLogger("bravo_queue")
 _QUIET_TURNS = 3
 _BUSY_TURNS = 20
 _PAUSE_S, _PAUSE_MAX_S = 0.001, 1.0
-_WAITS_MAX = 1000
+# The cluster takes 1,000, and a look needs one.
+_WAITS_MAX = 999
+# Each look leaves an entry, so a run that computes for long looks more rarely: so often in as long as it did.
+_LOOKS = 100
+_LOOK_MIN_S = 0.05
 _TIMEOUT = "a timeout of asyncio ends with the worker that a waiting run gives back: use ask(…, timeout=…) or sleep"
 
 
@@ -57,6 +62,7 @@ class Waits:
         self._changed = asyncio.Event()
         self._is_repeated = False
         self._unknown_since: float | None = None
+        self._began = self._looked = time.monotonic()
         self.futures: set[asyncio.Future[Any]] = set()
         """What only this class completes."""
 
@@ -65,6 +71,19 @@ class Waits:
         future: asyncio.Future[Entry] = self._run.loop.create_future()
         self._open[key] = _Wait(future, fields, None if seconds is None else self._run.exchange.clock() + seconds)
         return await self._held(future, key)
+
+    @property
+    def has_foreign(self) -> bool:
+        """Whether there is a wait that only the cluster can end: one for a signal or a child."""
+        return any(not wait.is_timer for wait in self._open.values())
+
+    async def catch_up(self) -> None:
+        """Ends the waits that were met while a step worked. A replay finds their entries before that of the step."""
+        try:
+            await self._run.journal.read_on()
+        except BravoError as error:
+            self._run.refuse(error)
+        self._settle()
 
     async def never(self) -> Any:
         """Waits to be cancelled with the run."""
@@ -104,19 +123,33 @@ class Waits:
     async def _watched(self) -> None:
         """Parks the run whenever nothing of it computes, as long as it waits for something."""
         quiet = turns = 0
+        pause_s, self._looked = _PAUSE_S, time.monotonic()
         while self.futures and not self._run.is_dropped:
             quiet = quiet + 1 if self._is_quiet() else 0
             if quiet > _QUIET_TURNS:
                 quiet = turns = 0
                 await self._leave()
                 continue
-            self._end_timers()
+            if not self.has_foreign:
+                self._end_timers()
+            elif not quiet and self._is_to_look():
+                await self._park(is_look=True)
             turns = 0 if self._changed.is_set() else turns + 1
             self._changed.clear()
             if quiet or turns < _BUSY_TURNS:
+                pause_s = _PAUSE_S
                 await asyncio.sleep(0)
             else:
-                await self._pause(min(_PAUSE_S * 1.5 ** (turns - _BUSY_TURNS), _PAUSE_MAX_S))
+                await self._pause(pause_s)
+                pause_s = min(pause_s * 1.5, _PAUSE_MAX_S)
+
+    def _is_to_look(self) -> bool:
+        """Whether it is time to tell the cluster of the waits although the run computes."""
+        now, exchange = time.monotonic(), self._run.exchange
+        if now - self._looked < _LOOK_MIN_S or self._run.order.is_busy:
+            return False
+        is_over = any(wait.end is not None and wait.end <= exchange.clock() for wait in self._open.values())
+        return is_over or now - self._looked >= max(exchange.look_s, (now - self._began) / _LOOKS)
 
     def _is_quiet(self) -> bool:
         """Whether the code can do nothing before something comes. What it awaits elsewhere may be slow, or not come."""
@@ -142,7 +175,7 @@ class Waits:
             return
         next_s = min((wait.end for wait in self._open.values() if wait.is_timer and wait.end), default=math.inf)
         left_s = next_s - self._run.exchange.clock()
-        if left_s <= self._run.exchange.hold_s or not self._open:
+        if (left_s <= self._run.exchange.hold_s and not self.has_foreign) or not self._open:
             await self._pause(min(max(left_s, 0), _PAUSE_MAX_S))
             self._end_timers()
         elif has_timeout(self._run.loop, self._run):
@@ -150,14 +183,26 @@ class Waits:
         else:
             await self._park()
 
-    async def _park(self) -> None:
-        waits = dict(list(self._open.items())[:_WAITS_MAX])
+    async def _park(self, is_look: bool = False) -> None:
+        """Tells the cluster of the waits. A look has a timer beside them that is over, so the run keeps its lease."""
         run, self._parking = self._run, self._run.loop.create_future()
-        item = {"id": run.journal.id, "lease_token": run.journal.token, "cleans_up": run.cleans_up}
-        now = run.exchange.clock()
-        item |= {"cancel_known": run.cancelled.is_known, "waits": [wait.item(key, now) for key, wait in waits.items()]}
         try:
-            answer = await run.exchange.parks.send(json.dumps(item))
+            # These two need the lease.
+            await run.flush_emitted()
+            if (written := await run.journal.write_noted()) is not None:
+                run.hear(written)
+            now = run.exchange.clock()
+            waits = [wait.item(key, now) for key, wait in itertools.islice(self._open.items(), _WAITS_MAX)]
+            # The code may have gone on meanwhile, as it does after a cancel.
+            if not waits or run.is_dropped or not (is_look or self._is_quiet()):
+                return
+            if is_look:
+                keys = map("~look#{}".format, itertools.count(1))
+                waits.append({"key": next(key for key in keys if key not in run.journal.entries), "delay_ms": 0})
+            item = {"id": run.journal.id, "lease_token": run.journal.token, "cleans_up": run.cleans_up}
+            answer = await run.exchange.park(
+                json.dumps(item | {"cancel_known": run.cancelled.is_known, "waits": waits})
+            )
             if answer.get("code") == "invalid_argument" and run.children.forget():
                 # Somebody had the run go on from before their ends, so they are to be started again.
                 run.is_repeated = True
@@ -168,9 +213,7 @@ class Waits:
                 run.is_parked = True
                 run.drop()
             run.journal.add(answer)
-            for key, wait in waits.items():
-                if (entry := run.journal.entries.get(key)) is not None and not wait.future.done():
-                    wait.future.set_result(entry)
+            self._settle()
         except BravoError as error:
             run.refuse(error)
         except asyncio.CancelledError:
@@ -178,7 +221,13 @@ class Waits:
             pass
         finally:
             self._parking.set_result(None)
-            self._parking = None
+            self._parking, self._looked = None, time.monotonic()
+
+    def _settle(self) -> None:
+        """Ends the waits that the journal has an entry for."""
+        for key, wait in self._open.items():
+            if (entry := self._run.journal.entries.get(key)) is not None and not wait.future.done():
+                wait.future.set_result(entry)
 
     def _end_timers(self) -> None:
         """Ends those that are over while the run is here. A replay finds them over too."""
