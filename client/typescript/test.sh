@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Holds the TypeScript library to its style and types, and tests it at nodes of its own. Needs Node 20.10 with npm, and the
+# Holds the TypeScript library to its style and types, and tests it at nodes of its own. Needs Node 20.11 with npm, and the
 # programs of a build in BRAVO_BIN, or target/debug. Works on a copy in the target folder, where its tools from npm stay.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -27,4 +27,5 @@ npm run --silent build
 node_modules/.bin/tsc
 node_modules/.bin/eslint .
 node_modules/.bin/prettier --log-level warn --check src test "*.js" "*.json"
-node --test --test-concurrency=5 --test-reporter=spec build/test/*.test.js
+# Tests wait for what they need as long as it takes. The timeout ends a file that hangs.
+node --test --test-concurrency=3 --test-timeout=600000 --test-reporter=spec build/test/*.test.js

@@ -84,6 +84,11 @@ export class Api {
         return `${this.#name}/${this.#keys}`;
     }
 
+    /** A link as a whole URL: a path is one of the node that answered last. */
+    url(link: string): string {
+        return link.startsWith("/") ? `${this.access.servers[this.#node] ?? ""}${link}` : link;
+    }
+
     /** Has the next call go to another node. */
     moveOn(): void {
         this.#node = (this.#node + 1) % this.access.servers.length;

@@ -13,6 +13,7 @@ import { type Task, task } from "./task.js";
 import { testing } from "./testing/context.js";
 import { type Functions, test, type TestOptions } from "./testing/test.js";
 import { work } from "./worker/worker.js";
+import { type Results, Workflow } from "./workflow.js";
 
 /** Where the cluster is, and who calls. */
 export interface AppOptions {
@@ -82,6 +83,12 @@ export class App {
         this.#tasks.set(name, definition);
         const attempts = options.retries === undefined ? undefined : options.retries + 1;
         return task(() => this.#cluster, definition, { max_attempts: attempts, project_id: this.#project });
+    }
+
+    /** The workflow of the template with this name, or one of these `tasks`: `await app.workflow("a").run({…})`. */
+    workflow<R = Results>(name: string, { tasks }: { tasks?: readonly object[] } = {}): Workflow<R> {
+        const plan = tasks === undefined ? { template: name } : { tasks };
+        return new Workflow(() => this.#cluster, { name, project_id: this.#project, ...plan });
     }
 
     /** A run by its id, to watch, answer or cancel it from anywhere. */

@@ -12,6 +12,7 @@ export interface NewJob {
     delay_ms?: number | undefined;
     priority?: number | undefined;
     unique_key?: string | undefined;
+    unique_while_kept?: true | undefined;
     order_key?: string | undefined;
     metadata?: Record<string, unknown> | undefined;
 }
@@ -29,6 +30,40 @@ export interface EndedJob {
     project_id?: string;
     result?: unknown;
     error?: string | null;
+}
+
+/** A workflow to start, with the fields of `POST /api/v1/workflows`. */
+export interface NewWorkflow {
+    name: string;
+    project_id?: string | undefined;
+    template?: string;
+    tasks?: readonly object[];
+    input?: unknown;
+}
+
+/** A workflow that belongs to a run. The same key is the same workflow. */
+export interface ChildWorkflow {
+    key: string;
+    detached: boolean;
+    workflow: NewWorkflow;
+}
+
+/** A workflow that is over. */
+export interface EndedWorkflow {
+    status: "succeeded" | "failed" | "cancelled";
+    project_id: string;
+    error: string | null;
+    /** By the ids of its tasks. */
+    results: Record<string, unknown>;
+}
+
+/** What an id names. */
+export type Kind = "jobs" | "workflows";
+
+/** A whole URL that works without a key. */
+export interface Signed {
+    url: string;
+    expires_at?: string | null;
 }
 
 /** What a worker holds of a job: only with the newest token something can be written. */
@@ -126,19 +161,29 @@ export interface Cluster {
     ended(id: string, signal?: AbortSignal): Promise<EndedJob>;
     /** The job, if it is over. */
     look(id: string): Promise<EndedJob | undefined>;
-    cancel(id: string): Promise<void>;
+    cancel(id: string, kind?: Kind): Promise<void>;
     /** Puts a job back that is over; from a key on, its journal is forgotten. */
     retry(id: string, from?: string): Promise<void>;
-    signal(id: string, name: string, value: unknown): Promise<void>;
+    signal(id: string, name: string, value: unknown, kind?: Kind): Promise<void>;
+    /** A link to the page of a run's question, or without a name to its stream. */
+    link(id: string, question: string | undefined, ttlMs: number | undefined): Promise<Signed>;
     /** The oldest questions that are open, up to 1,000. */
     questions(project?: string): Promise<Asked[]>;
     /** What a run says, until it is over. */
     watch(id: string, signal?: AbortSignal): AsyncIterable<Heard>;
 
+    /** Starts a workflow, and gives its id. */
+    workflow(workflow: NewWorkflow): Promise<string>;
+    /** Waits until a workflow is over. */
+    workflowEnded(id: string, signal?: AbortSignal): Promise<EndedWorkflow>;
+    /** The workflow, if it is over. */
+    lookAtWorkflow(id: string): Promise<EndedWorkflow | undefined>;
+
     write(lease: Lease, entries: readonly NewEntry[]): Promise<Answer>;
     park(lease: Lease, park: Park): Promise<Answer>;
     /** Makes children, all or none, and gives their ids. */
     children(lease: Lease, jobs: readonly NewChild[]): Promise<string[]>;
+    childWorkflow(lease: Lease, child: ChildWorkflow): Promise<string>;
     say(lease: Lease, events: readonly Said[]): Promise<void>;
     /** The entries of a run's journal after a number. */
     journal(id: string, after: number): Promise<{ entries: Entry[]; next: number | null }>;

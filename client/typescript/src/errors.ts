@@ -19,7 +19,10 @@ export class BravoError extends Error {
     }
 }
 
-/** A run ended without a result: `code` is `dead` or `cancelled`, and `detail` its last error. */
+/**
+ * A run ended without a result: `code` is `dead` or `cancelled`, and `detail` its last error. For a workflow `code` is
+ * `failed` or `cancelled`. It is `payload_too_large` if the result cannot be handed over.
+ */
 export class RunFailed extends BravoError {
     override readonly name = "RunFailed";
 }

@@ -1,19 +1,22 @@
 /** A run: one call of a task that a worker does. */
 
-import { setMaxListeners } from "node:events";
-
-import type { Cluster, Heard } from "./cluster.js";
-import { RetryLater, RunFailed } from "./errors.js";
+import type { Cluster, Heard, Signed } from "./cluster.js";
+import { type Duration, milliseconds } from "./duration.js";
+import { RunFailed } from "./errors.js";
 import { running } from "./execution/context.js";
 import { projectOf } from "./execution/outcome.js";
-import { outside } from "./execution/outside.js";
+import { awaited, outside } from "./execution/outside.js";
 import { whole } from "./large.js";
 
-/** How long a run waits until it looks again at one that is not its child. */
-const LOOK = "5s";
+/** A URL that works without an API key. */
+export interface Link {
+    url: string;
+    /** Until when; if absent, as long as its question is open. */
+    expiresAt: Date | undefined;
+}
 
 /** Of a run that another one started: that one, and the key of the journal's entry that its end will make. */
-interface Parent {
+export interface Parent {
     id: string;
     key: string;
 }
@@ -46,17 +49,12 @@ export class Run<R> {
         const scope = running.getStore();
         if (this.#parent !== undefined && scope?.execution.job.id === this.#parent.id) {
             const result = await scope.wait({ key: this.#parent.key, child: true });
-            return this.#read(await whole(this.#cluster, projectOf(scope.execution.job), result)) as R;
+            const { job, activity } = scope.execution;
+            return this.#read(await activity.during(() => whole(this.#cluster, projectOf(job), result))) as R;
         }
-        const { signal } = options;
-        // Many runs may be waited for with one signal.
-        if (signal !== undefined) setMaxListeners(0, signal);
-        const job = await outside("run.result", [this.id], async () => {
-            if (scope === undefined) return await this.#cluster.ended(this.id, signal);
-            // A run does not hold its worker while it waits.
-            const ended = await this.#cluster.look(this.id);
-            if (ended === undefined) throw new RetryLater(LOOK);
-            return ended;
+        const job = await awaited("run.result", this.id, {
+            look: () => this.#cluster.look(this.id),
+            wait: () => this.#cluster.ended(this.id, options.signal),
         });
         if (job.state === "succeeded") {
             return this.#read(await whole(this.#cluster, projectOf(job), job.result ?? null)) as R;
@@ -69,7 +67,20 @@ export class Run<R> {
         return this.#cluster.watch(this.id, options.signal);
     }
 
-    /** Answers the question that the run asks with this name, now or later. */
+    /** The run's stream for the `EventSource` of a browser, for 10 minutes unless `ttl` says otherwise. */
+    async streamLink(options: { ttl?: Duration } = {}): Promise<Link> {
+        return await this.#link(undefined, options.ttl);
+    }
+
+    /** A page at which somebody answers this question. Refused with `not_found` if it is not open. */
+    async answerLink(name: string, options: { ttl?: Duration } = {}): Promise<Link> {
+        return await this.#link(name, options.ttl);
+    }
+
+    /**
+     * Answers the question that the run asks with this name, now or later. An open question refuses a value that does
+     * not fit its schema, with `invalid_argument`.
+     */
     async answer(name: string, value: unknown): Promise<void> {
         await this.signal(name, value);
     }
@@ -90,5 +101,12 @@ export class Run<R> {
      */
     async retry(options: { from?: string } = {}): Promise<void> {
         await outside("run.retry", [this.id, options], () => this.#cluster.retry(this.id, options.from));
+    }
+
+    async #link(question: string | undefined, ttl: Duration | undefined): Promise<Link> {
+        const ttlMs = ttl && milliseconds(ttl);
+        const sign = (): Promise<Signed> => this.#cluster.link(this.id, question, ttlMs);
+        const { url, expires_at } = await outside("run.link", [this.id, question, ttlMs], sign);
+        return { url, expiresAt: expires_at == null ? undefined : new Date(expires_at) };
     }
 }

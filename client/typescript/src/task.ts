@@ -9,6 +9,7 @@ import { BravoError } from "./errors.js";
 import { Children } from "./execution/children.js";
 import { running } from "./execution/context.js";
 import { digest } from "./execution/key.js";
+import { projectOf } from "./execution/outcome.js";
 import { outside } from "./execution/outside.js";
 import { step } from "./execution/step.js";
 import { named } from "./large.js";
@@ -24,6 +25,8 @@ export interface RunOptions {
     priority?: number;
     /** While a run with this key is not over, starting another one gives that one. */
     uniqueKey?: string;
+    /** The same, also after the run's end, as long as the cluster keeps it. */
+    runKey?: string;
     /** Runs with the same key are done one after the other, in the order of their start. */
     orderKey?: string;
     /** Kept with the job, for people and other programs. */
@@ -70,7 +73,10 @@ export function task<A extends unknown[], R>(
     common: Pick<NewJob, "max_attempts" | "project_id">,
 ): Task<A, R> {
     const { name, queue } = definition;
-    const callable = ({ delay, priority, uniqueKey, orderKey, metadata, key }: RunOptions): Callable<A, R> => {
+    const callable = (options: RunOptions): Callable<A, R> => {
+        const { delay, priority, uniqueKey, runKey, orderKey, metadata, key } = options;
+        if (uniqueKey !== undefined && runKey !== undefined)
+            throw new TypeError("a run has a uniqueKey or a runKey, not both");
         if (metadata !== undefined && "task" in metadata)
             throw new TypeError("`task` in a run's metadata is the library's");
         const fields = {
@@ -78,7 +84,8 @@ export function task<A extends unknown[], R>(
             queue,
             delay_ms: delay === undefined ? undefined : milliseconds(delay),
             priority,
-            unique_key: uniqueKey,
+            unique_key: runKey ?? uniqueKey,
+            unique_while_kept: runKey === undefined ? undefined : (true as const),
             order_key: orderKey,
             metadata: queue === name ? metadata : { ...metadata, task: name },
         };
@@ -113,12 +120,16 @@ class Runs<A extends unknown[], R> implements Starter<A, R> {
         if (children !== undefined) return await Promise.all(jobs.map((job) => children.start<R>(job)));
         if (jobs.length === 0) return [];
         const cluster = this.cluster();
-        const ids = await outside(`${task.name}.start`, [...calls], () => {
-            // Within a run it is the key of the step, so that a replay makes no other jobs.
+        const { unique_key, order_key } = this.fields;
+        const about = this.key === undefined ? [unique_key, order_key, ...calls] : [this.key];
+        const ids = await outside(`${task.name}.start`, about, () => {
+            // Within a run it is the key of the step, so that a replay makes no other jobs; or the unique key is.
             const scope = running.getStore();
             if (scope === undefined) return this.#enqueue(cluster, jobs, `arguments/${randomUUID()}`);
-            const { id } = scope.execution.job;
-            return this.#enqueue(cluster, jobs, `runs/${id}/${digest(scope.key)}`, `${id}/${scope.key}`);
+            const { job } = scope.execution;
+            const own = jobs.map((one) => ({ ...one, project_id: one.project_id ?? projectOf(job) }));
+            const key = `${job.id}/${digest(scope.key)}`;
+            return this.#enqueue(cluster, own, `runs/${key}`, unique_key === undefined ? key : undefined);
         });
         return ids.map((id) => new Run<R>(cluster, id, task.read));
     };

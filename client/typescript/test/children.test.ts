@@ -45,6 +45,17 @@ test("a run that only started others can wait for them later, and starts none tw
     assert.deepEqual(seen.sort(), [1, 2, 3]);
 });
 
+test("a child that was only started and has ended is no other way in a replay", async () => {
+    const app = new App();
+    const child = app.task("child", () => null);
+    const parent = app.task("parent", async () => {
+        await child.start();
+        await sleep("1h");
+        await sleep("1h");
+    });
+    await app.test({}, () => parent.run(), { replay: true });
+});
+
 test("a cancel reaches the children that are waited for, and not those that were only started", async () => {
     const app = new App();
     const ended: string[] = [];

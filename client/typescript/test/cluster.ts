@@ -1,12 +1,18 @@
 /** Clusters of `bravod dev`, and workers in processes of their own. */
 
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { randomInt } from "node:crypto";
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+
+import type { App } from "../src/index.js";
 
 const BIN = resolve(process.env.BRAVO_BIN ?? "../../target/debug");
 
@@ -19,7 +25,17 @@ export interface Node {
 /** A cluster of one, whose data is thrown away. */
 export async function dev(): Promise<Node> {
     const port = await freePort();
-    return await ready(port, tmpdir(), ["dev", "--port", String(port)]);
+    const data = folder();
+    return await ready(port, data, ["dev", "--port", String(port), "--data-dir", join(data, "data")]);
+}
+
+/** A new folder, which is removed when this process ends. */
+export function folder(): string {
+    const path = mkdtempSync(join(tmpdir(), "bravo-"));
+    process.once("exit", () => {
+        rmSync(path, { recursive: true, force: true, maxRetries: 5 });
+    });
+    return path;
 }
 
 /** Three nodes, each a process of its own, with what they store in the folder. */
@@ -77,29 +93,59 @@ export function program(
     ...args: string[]
 ): { child: ChildProcess; said: (line: string) => Promise<void> } {
     const script = fileURLToPath(new URL(name, import.meta.url));
-    const child = spawn(process.execPath, [script, ...args], { stdio: ["ignore", "pipe", "inherit"] });
-    let output = "";
-    child.stdout.on("data", (data: Buffer) => (output += data.toString()));
+    const child = owned(spawn(process.execPath, [script, ...args], { stdio: ["ignore", "pipe", "pipe"] }));
+    let [output, isClosed] = ["", false];
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (data: Buffer) => (output += data.toString()));
+    child.once("close", () => (isClosed = true));
     const said = async (line: string): Promise<void> => {
         while (!output.includes(line)) {
-            if (child.exitCode !== null)
-                throw new Error(`${name} ended with ${child.exitCode} before it said "${line}"`);
+            if (isClosed) throw new Error(`${name} ended before it said "${line}": ${output}`);
             await sleep(10);
         }
     };
     return { child, said };
 }
 
-async function freePort(): Promise<number> {
-    const server = createServer();
-    await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
-    const address = server.address();
-    await new Promise((closed) => server.close(closed));
-    if (address === null || typeof address === "string") throw new Error("no port");
-    return address.port;
+/** Has a worker of this process do the App's tasks while the body goes on. */
+export async function working(app: App, body: () => Promise<void>): Promise<void> {
+    const stop = new AbortController();
+    const work = app.work({ signal: stop.signal, grace: "1s" });
+    try {
+        await body();
+    } finally {
+        stop.abort();
+        await work;
+    }
 }
 
-/** A worker of the queues. */
-export function worker(...queues: string[]): ReturnType<typeof program> {
-    return program("./worker.js", ...queues);
+const children = new Set<ChildProcess>();
+
+// What a test that failed left running would keep its file from ending.
+after(async () => {
+    await Promise.all([...children].map((child) => ended(child, "SIGKILL")));
+});
+
+function owned<Child extends ChildProcess>(child: Child): Child {
+    children.add(child);
+    return child;
+}
+
+/** A port that nobody has, of either kind, and below those that the system gives to whoever connects meanwhile. */
+async function freePort(): Promise<number> {
+    for (;;) {
+        const port = randomInt(10_000, 32_000);
+        const [tcp, udp] = [createServer().listen(port, "127.0.0.1"), createSocket("udp4").bind(port, "127.0.0.1")];
+        const bound = await Promise.allSettled([once(tcp, "listening"), once(udp, "listening")]);
+        await Promise.all([once(tcp.close(), "close"), once(udp.close(), "close")]);
+        if (bound.every(({ status }) => status === "fulfilled")) return port;
+    }
+}
+
+/** A worker of the queue. Only a test that waits for the end of a lease has a short one. */
+export function worker(
+    queue: string,
+    lease = "5m",
+    server = process.env.BRAVO_SERVER ?? "",
+): ReturnType<typeof program> {
+    return program("./worker.js", queue, lease, server);
 }

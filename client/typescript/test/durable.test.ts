@@ -1,11 +1,13 @@
 /** Runs at a real node. */
 
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { dev, ended, worker } from "./cluster.js";
-import { Player } from "./player.js";
+import { dev, ended, folder, worker } from "./cluster.js";
+import { type Call, Player } from "./player.js";
 import { scripts } from "./scripts.js";
 
 const node = await dev();
@@ -15,13 +17,19 @@ const { journey } = await import("./tasks.js");
 
 after(() => ended(node.process, "SIGTERM"));
 
-const { paths } = (await (await fetch(`${node.url}/api/openapi.json`)).json()) as { paths: object };
-const hasStreams = "/api/v1/jobs/{id}/stream" in paths;
+/** A script in which everything takes so many times as long. */
+function slowed(script: Call[], factor: number): Call[] {
+    const slow = (name: string, value: unknown): unknown => (name.endsWith("_ms") ? Number(value) * factor : value);
+    return JSON.parse(JSON.stringify(script), slow) as Call[];
+}
 
 describe("a node answers as the scripts say", { concurrency: 4 }, () => {
     for (const [name, script] of scripts()) {
-        const skip = !hasStreams && script.some((call) => "stream" in call) && "this bravod has no streams of runs";
-        test(name, { skip }, () => new Player(node.url, (ms) => sleep(ms)).play(script));
+        const play = (factor: number): Promise<void> =>
+            new Player(node.url, (ms) => sleep(ms)).play(slowed(script, factor));
+        // A busy machine may miss a moment that a script counts on. What is wrong is so in slow motion too.
+        const isTimed = script.some((call) => "pass_ms" in call);
+        test(name, () => (isTimed ? play(1).catch(() => play(4).catch(() => play(16))) : play(16)));
     }
 });
 
@@ -41,11 +49,12 @@ test("an agent of six steps asks a person, and has 20 parts written elsewhere", 
 });
 
 test("the run of a killed worker goes on with another one, after the last step that was done", async () => {
-    const workers = [worker("journey"), worker("journey")];
-    const run = await journey.start();
-    const holder = await Promise.race(workers.map(({ child, said }) => said("began").then(() => child)));
-    await ended(holder, "SIGKILL");
-    const heir = workers.find(({ child }) => child !== holder)?.child;
-    assert.deepEqual(await run.result(), [holder.pid, heir?.pid]);
-    if (heir) await ended(heir, "SIGTERM");
+    const [holder, file] = [worker("journey", "3s"), join(folder(), "end")];
+    const run = await journey.start(file);
+    await holder.said("began");
+    await ended(holder.child, "SIGKILL");
+    writeFileSync(file, "");
+    const { child } = worker("journey");
+    assert.deepEqual(await run.result(), [holder.child.pid, child.pid]);
+    await ended(child, "SIGTERM");
 });

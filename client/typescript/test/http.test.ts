@@ -11,7 +11,7 @@ async function working(context: TestContext, served: Served, tasks: (app: App) =
     const app = new App({ servers: served.url });
     const body = tasks(app);
     const stop = new AbortController();
-    const work = app.work({ signal: stop.signal, lease: "2s", grace: "1s" });
+    const work = app.work({ signal: stop.signal, grace: "1s" });
     try {
         await body();
     } finally {
@@ -120,6 +120,39 @@ test("a cancel reaches a run that works, and one that waits", async (context) =>
                     await assert.rejects(run.result(), (error: RunFailed) => error.code === "cancelled");
                 }),
             );
+        };
+    });
+});
+
+test("what a run says is sent before it gives its lease back", async (context) => {
+    const served = await serve(context, { clock: true });
+    // The call is repeated after a pause, in which the run has nothing left to do but wait.
+    let refusals = 2;
+    served.refuse = (path) => (path.endsWith("/stream") && (refusals -= 1) >= 0 ? { code: "shed" } : undefined);
+    await working(context, served, (app) => {
+        const speaks = app.task("speaks", async () => {
+            await emit("the last word");
+            await ask("publish");
+        });
+        return async () => {
+            const row = served.engine.row((await speaks.start()).id);
+            while (row.state !== "parked") await sleep("5ms");
+            assert.deepEqual(row.heard.at(-1), { step: "speaks", data: "the last word" });
+        };
+    });
+});
+
+test("a run that waits for more is not parked while the large result of a child is on its way", async (context) => {
+    const served = await serve(context, { clock: true });
+    let calls = 0;
+    served.refuse = (path) => (path.endsWith("/result") && (calls += 1) === 2 ? { code: "shed" } : undefined);
+    await working(context, served, (app) => {
+        const child = app.task("child", () => "x".repeat(2 << 20));
+        const run = app.task("run", async () =>
+            Promise.race([child.run().then(({ length }) => length), waitFor("no")]),
+        );
+        return async () => {
+            assert.equal(await run.run(), 2 << 20);
         };
     });
 });

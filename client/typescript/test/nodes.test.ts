@@ -1,19 +1,15 @@
 /** A cluster that loses a node. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 
 import { App } from "../src/index.js";
-import { ended, three } from "./cluster.js";
+import { ended, folder, three } from "./cluster.js";
 
 test("runs are started and done while a node is lost", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "bravo-"));
-    const nodes = await three(folder);
+    const nodes = await three(folder());
     const app = new App({ servers: nodes.map(({ url }) => url) });
-    const next = app.task("next", (number: number) => number + 1);
+    const next = app.task("next", (number: number) => number + 1, { retries: 50 });
     const stop = new AbortController();
     const working = app.work({ signal: stop.signal, lease: "5s" });
     try {
@@ -31,6 +27,5 @@ test("runs are started and done while a node is lost", async () => {
         stop.abort();
         await working;
         await Promise.all(nodes.map((node) => ended(node.process, "SIGKILL")));
-        rmSync(folder, { recursive: true });
     }
 });

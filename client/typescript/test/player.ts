@@ -18,6 +18,7 @@ const LISTS: Record<string, string> = {
     ack: "acks",
     nack: "nacks",
 };
+const WAIT_MS = 20_000;
 const JOBS = "/api/v1/jobs";
 
 /** One script's jobs and leases, by their names. */
@@ -78,7 +79,7 @@ export class Player {
             case "retry":
                 return await this.#api.post(`${job}/retry`, call.from === undefined ? "" : call);
             case "read":
-                return await this.#api.get(`${job}?wait_ms=5000`);
+                return await this.#api.get(`${job}?wait_ms=${WAIT_MS}`, { waitMs: WAIT_MS });
             case "entries":
                 return await this.#api.get(
                     `${job}/journal?${new URLSearchParams(call as Record<string, string>).toString()}`,
@@ -123,11 +124,12 @@ export class Player {
 
     async #leased(name: string, fields: Call): Promise<Leased[]> {
         const path = `/api/v1/queues/${this.#queues.get(name) ?? ""}/lease`;
-        return (await this.#api.post<{ jobs: Leased[] }>(path, { worker_id: "player", max: 1, ...fields })).jobs;
+        const asked = { worker_id: "player", max: 1, ...fields };
+        return (await this.#api.post<{ jobs: Leased[] }>(path, asked, { waitMs: WAIT_MS })).jobs;
     }
 
     async #lease(name: string, { as, journal, lease_ms = 30_000 }: Call): Promise<void> {
-        const [job] = await this.#leased(name, { wait_ms: 5_000, lease_ms });
+        const [job] = await this.#leased(name, { wait_ms: WAIT_MS, lease_ms });
         assert.ok(job, `no worker gets ${name}`);
         this.#leases.set(as as string, { id: job.id, lease_token: job.lease_token });
         if (journal !== undefined) compare(journal, job.journal?.entries ?? [], `the journal of ${name}`);

@@ -225,6 +225,32 @@ test("a race ends in a replay as it did the first time", async () => {
     });
 });
 
+test("a step that is done once is not tried again when it fails, and keeps its error", async () => {
+    const app = new App();
+    let calls = 0;
+    const pay = app.task("pay", async () => Promise.reject(new RangeError(`declined ${(calls += 1)}`)), {
+        once: true,
+        retries: 3,
+    });
+    const run = app.task("run", async () => pay(), { retries: 3 });
+    await app.test({}, async () => {
+        await assert.rejects(run.run(), /dead: RangeError: declined 1/);
+    });
+    assert.equal(calls, 1);
+});
+
+for (const replay of [false, true]) {
+    test(`a step that is done once is called again when it asks for that; replay: ${replay}`, async () => {
+        const app = new App();
+        let calls = 0;
+        const later = (): Promise<number> =>
+            (calls += 1) < 3 ? Promise.reject(new RetryLater("1h")) : Promise.resolve(calls);
+        const pay = app.task("pay", later, { once: true });
+        const run = app.task("run", async () => pay());
+        assert.equal(await app.test({}, () => run.run(), { replay }), 3);
+    });
+}
+
 test("a step that takes too long is told so, and tried again", async () => {
     const app = new App();
     const reasons: string[] = [];

@@ -1,5 +1,6 @@
 /** Tasks that the tests run in this process, and in workers of their own. */
 
+import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { App, Fail, RetryLater, signal } from "../src/index.js";
@@ -10,11 +11,11 @@ function hello(name: string, greeting = "Hello"): string {
     return `${greeting}, ${name}`;
 }
 
-/** Says that it began, waits, and gives the process that did it. */
-async function wait(ms: number): Promise<number> {
+/** Says that it began, waits for the file, and gives the process that did it. */
+async function wait(file: string): Promise<number> {
     console.log("began");
     try {
-        await sleep(ms, undefined, { signal: signal() });
+        while (!existsSync(file)) await sleep(10, undefined, { signal: signal() });
     } catch (error) {
         console.log("stopped");
         throw error;
@@ -93,18 +94,17 @@ export const late = app.task("late", () => sleep(60_000, "late", { signal: signa
 export const slow = app.task("slow", wait);
 export const waits = app.task("waits", wait);
 
-/** Holds up the whole process for so long. */
+/** Holds up the whole process until the file is there. */
 export const computes = app.task(
     "computes",
-    (ms: number) => {
+    (file: string) => {
         console.log("began");
-        const until = Date.now() + ms;
-        while (Date.now() < until);
+        while (!existsSync(file)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
         return "computed";
     },
     { retries: 0 },
 );
 
 /** Gives the processes that did its two steps. */
-export const journey = app.task("journey", async () => [await here(), await slow(1_000)]);
+export const journey = app.task("journey", async (file: string) => [await here(), await slow(file)]);
 const here = app.task("here", async () => Promise.resolve(process.pid));

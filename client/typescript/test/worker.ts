@@ -1,6 +1,9 @@
-/** A worker in a process of its own. Its arguments are queues. */
+/** A worker in a process of its own. Its arguments are a queue, the length of its leases, and the server. */
 
-import { app } from "./tasks.js";
+import type { Duration } from "../src/index.js";
 
-await app.work({ queues: process.argv.slice(2), lease: "4s", grace: "5s" });
+const [, , queue = "", lease, server] = process.argv;
+process.env.BRAVO_SERVER = server;
+const { app } = await import("./tasks.js");
+await app.work({ queues: [queue], lease: lease as Duration, grace: "5m" });
 console.log("ended");

@@ -1,10 +1,14 @@
 /** Workers in processes of their own: cancelled, killed, and told to stop. */
 
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { after, describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
-import type { RunFailed } from "../src/index.js";
-import { dev, ended, worker } from "./cluster.js";
+import { App, type RunFailed } from "../src/index.js";
+import { dev, ended, folder, worker } from "./cluster.js";
+import { serve } from "./server.js";
 
 const node = await dev();
 process.env.BRAVO_SERVER = node.url;
@@ -15,7 +19,7 @@ after(() => ended(node.process, "SIGTERM"));
 describe("a worker", { concurrency: true }, () => {
     test("a run is cancelled while its function works, and the function hears of it", async () => {
         const { child, said } = worker("waits");
-        const run = await waits.start(60_000);
+        const run = await waits.start(join(folder(), "never"));
         await said("began");
         await run.cancel();
         await assert.rejects(run.result(), (error: RunFailed) => error.code === "cancelled");
@@ -24,21 +28,24 @@ describe("a worker", { concurrency: true }, () => {
     });
 
     test("the run of a killed worker is another one's", async () => {
-        const workers = [worker("slow"), worker("slow")];
-        const run = await slow.start(1_000);
-        const holder = await Promise.race(workers.map(({ child, said }) => said("began").then(() => child)));
-        await ended(holder, "SIGKILL");
-        const heir = await run.result();
-        assert.ok(workers.some(({ child }) => child !== holder && child.pid === heir));
-        await Promise.all(workers.map(({ child }) => ended(child, "SIGTERM")));
+        const [holder, file] = [worker("slow", "3s"), join(folder(), "end")];
+        const run = await slow.start(file);
+        await holder.said("began");
+        await ended(holder.child, "SIGKILL");
+        writeFileSync(file, "");
+        const { child } = worker("slow");
+        assert.equal(await run.result(), child.pid);
+        await ended(child, "SIGTERM");
     });
 
-    test("a worker that is told to stop ends what it has", async () => {
-        const { child, said } = worker("computes");
-        const run = await computes.start(5_000);
+    test("a worker extends the lease of a function that computes, and ends that when it is told to stop", async (context) => {
+        const [served, file] = [await serve(context, { clock: false }), join(folder(), "end")];
+        const { child, said } = worker("computes", "5m", served.url);
+        const run = await new App({ servers: served.url }).task("computes", computes).start(file);
         await said("began");
         child.kill("SIGTERM");
-        // Its lease is of four seconds, so it was extended while the function computed.
+        while (!served.calls.includes("POST jobs/extend")) await sleep(10);
+        writeFileSync(file, "");
         assert.equal(await run.result(), "computed");
         await said("ended");
     });

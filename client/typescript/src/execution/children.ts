@@ -26,7 +26,9 @@ export class Children {
             const found = journal.find(key);
             if (found === undefined) await this.#make({ key, job });
             const result = await values.read(found ?? (await waits.open({ key, child: true })));
-            return await whole(scope.execution.cluster, projectOf(scope.execution.job), result);
+            // The run is not to be parked while a large result is on its way.
+            const { cluster, job: parent, activity } = scope.execution;
+            return await activity.during(() => whole(cluster, projectOf(parent), result));
         });
         return task.read(value) as R;
     }
@@ -35,6 +37,8 @@ export class Children {
     async start<R>(job: NewJob): Promise<Run<R>> {
         const { scope, task } = this;
         const key = this.#key(job);
+        // Its end may be in the journal before the code asks for it, which is no other way for a replay.
+        scope.execution.journal.find(key);
         const id = await scope.call(() => this.#make({ key, detached: true, job }));
         return new Run<R>(scope.execution.cluster, id, task.read, { id: scope.execution.job.id, key });
     }

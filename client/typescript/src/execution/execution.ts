@@ -88,6 +88,7 @@ export class Execution {
             const large = await named(cluster, projectOf(job), `runs/${job.id}/result`, json);
             this.finish("returned", { result: large === undefined ? json : JSON.stringify(large) });
         } catch (error) {
+            await this.speech.end();
             this.finish("returned", failureOf(error, this.values.has(error)));
         }
     }

@@ -2,7 +2,7 @@
 
 import { mayRepeat } from "../api.js";
 import { Batch } from "../batch.js";
-import type { Answer, Entry, NewChild, NewEntry, Park } from "../cluster.js";
+import type { Answer, ChildWorkflow, Entry, NewChild, NewEntry, Park } from "../cluster.js";
 import { BravoError } from "../errors.js";
 import type { Execution } from "./execution.js";
 import { Journal } from "./journal.js";
@@ -40,8 +40,12 @@ export class Holder {
 
     /** Gives the lease back, unless one of the waits is met already: then its entry comes back. */
     async park(park: Park): Promise<Entry[]> {
-        const { cluster, lease } = this.execution;
-        const answer = await this.#hold(async () => this.#heard(await cluster.park(lease, park)));
+        const { cluster, lease, speech } = this.execution;
+        const answer = await this.#hold(async () => {
+            // Without the lease, what the run said last would be refused.
+            await speech.end();
+            return this.#heard(await cluster.park(lease, park));
+        });
         if (answer.parked === true) this.execution.finish("parked", undefined);
         const entries = answer.entries ?? [];
         if (entries.length === 0 && answer.parked !== true && answer.cancel_requested !== true) {
@@ -56,13 +60,23 @@ export class Holder {
         return await this.execution.activity.during(() => this.#children.add(child));
     }
 
+    /** Starts a workflow as a child, and gives its id. What is not found then is its template, as a rule. */
+    async workflow(child: ChildWorkflow): Promise<string> {
+        const { cluster, lease } = this.execution;
+        return await this.#start(() => cluster.childWorkflow(lease, child), new Set(["lease_lost"]));
+    }
+
     async #make(jobs: NewChild[]): Promise<string[]> {
         const { cluster, lease } = this.execution;
+        return await this.#start(() => cluster.children(lease, jobs), LOST);
+    }
+
+    async #start<T>(call: () => Promise<T>, lost: ReadonlySet<string>): Promise<T> {
         const made = await this.#hold(async () => {
             try {
-                return await cluster.children(lease, jobs);
+                return await call();
             } catch (error) {
-                if (error instanceof BravoError && !LOST.has(error.code) && !isPassing(error)) return error;
+                if (error instanceof BravoError && !lost.has(error.code) && !isPassing(error)) return error;
                 throw error;
             }
         });

@@ -42,7 +42,7 @@ export function unknown({ queue, metadata }: Leased): Outcome {
 }
 
 /** Where the job's artifacts are. */
-export function projectOf({ project_id }: Pick<Leased, "project_id">): string {
+export function projectOf({ project_id }: { project_id?: string | undefined }): string {
     return project_id ?? "default";
 }
 

@@ -43,7 +43,8 @@ class Step {
         const { journal, lease, values } = scope.execution;
         const found = journal.find(key);
         if (found !== undefined && found.began !== true) return task.read(await values.read(found));
-        if (found !== undefined && found.lease_token !== lease.lease_token) {
+        const began = found && journal.find(this.#beginning());
+        if (began !== undefined && began.lease_token !== lease.lease_token) {
             throw this.#failed(values.mark(new Unknown(`nobody knows how ${key} ended`)));
         }
         let failures = this.#written("retry");
@@ -55,10 +56,13 @@ class Step {
                 // Nobody waits for it any more.
                 if (attempt.isStopped) throw error;
                 if (error instanceof RetryLater) {
+                    const declined = this.#pause("declined", this.#written("declined") + 1);
+                    if (task.once) await scope.execution.holder.write({ key: declined, value: null });
                     const pause = { key: this.#pause("later", this.#written("later") + 1), isLater: true };
                     await scope.execution.waits.open(pause, milliseconds(error.pause));
                     continue;
                 }
+                if (task.once) return await this.#failedForGood(error);
                 failures += 1;
                 if (failures > task.retries || error instanceof Fail || values.has(error)) throw this.#failed(error);
                 const pauseMs = Math.min(PAUSE_MS.first * 2 ** (failures - 1), PAUSE_MS.longest);
@@ -74,10 +78,24 @@ class Step {
     async #begin(): Promise<Try> {
         const { scope, task, key, args } = this;
         await scope.ready();
-        if (task.once) await scope.execution.holder.write({ key, began: true });
+        if (task.once) await scope.execution.holder.write({ key: this.#beginning(), began: true });
         const attempt = new Try(scope, task, key);
         attempt.begin(args);
         return attempt;
+    }
+
+    /** Where a step that is done once writes that it begins. Only a try that threw RetryLater has a successor. */
+    #beginning(): string {
+        const count = this.#written("declined");
+        // Earlier beginnings are accounted for, also in the eyes of a test's replay.
+        this.#written("began");
+        return count === 0 ? this.key : this.#pause("began", count);
+    }
+
+    /** A step that is done once keeps its failure: a later attempt of the run meets that, and no `Unknown`. */
+    async #failedForGood(error: unknown): Promise<unknown> {
+        const { holder, values } = this.scope.execution;
+        return this.task.read(await values.read(await holder.write({ key: this.key, error: failure(error) })));
     }
 
     #pause(name: string, count: number): string {

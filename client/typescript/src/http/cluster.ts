@@ -9,13 +9,14 @@ import { jsonOf } from "../json.js";
 import { ended, type Job, over } from "./ended.js";
 import { Leased } from "./leased.js";
 import { watch } from "./watch.js";
+import { type WorkflowAnswer, workflowOver } from "./workflow.js";
 
 const JOBS = "/api/v1/jobs";
 
 /** The calls of the REST interface. */
 export class HttpCluster implements wire.Cluster {
     readonly lookMs = 3_000;
-    /** How many jobs are waited for. */
+    /** How many jobs and workflows are waited for. */
     watched = 0;
     readonly #leased: Leased;
 
@@ -33,21 +34,16 @@ export class HttpCluster implements wire.Cluster {
     }
 
     async ended(id: string, signal?: AbortSignal): Promise<wire.EndedJob> {
-        this.watched += 1;
-        try {
-            return await ended(this, path(id), signal);
-        } finally {
-            this.watched -= 1;
-        }
+        return await ended(this, path(id), (job) => over(job as Job), signal);
     }
 
     async look(id: string): Promise<wire.EndedJob | undefined> {
         return over(await this.api.get<Job>(path(id)));
     }
 
-    async cancel(id: string): Promise<void> {
+    async cancel(id: string, kind?: wire.Kind): Promise<void> {
         try {
-            await this.api.post(`${path(id)}/cancel`, "");
+            await this.api.post(`${path(id, kind)}/cancel`, "");
         } catch (error) {
             // It is over already.
             if (!(error instanceof BravoError) || error.code !== "conflict") throw error;
@@ -58,8 +54,14 @@ export class HttpCluster implements wire.Cluster {
         await this.api.post(`${path(id)}/retry`, from === undefined ? "" : { from });
     }
 
-    async signal(id: string, name: string, value: unknown): Promise<void> {
-        await this.api.post(`${path(id)}/signals/${encodeURIComponent(name)}`, jsonOf(value));
+    async signal(id: string, name: string, value: unknown, kind?: wire.Kind): Promise<void> {
+        await this.api.post(`${path(id, kind)}/signals/${encodeURIComponent(name)}`, jsonOf(value));
+    }
+
+    async link(id: string, question: string | undefined, ttlMs: number | undefined): Promise<wire.Signed> {
+        const of = question === undefined ? "stream" : `signals/${encodeURIComponent(question)}`;
+        const link = await this.api.post<wire.Signed>(`${path(id)}/${of}/link`, { ttl_ms: ttlMs });
+        return { ...link, url: this.api.url(link.url) };
     }
 
     async questions(project?: string): Promise<wire.Asked[]> {
@@ -70,6 +72,20 @@ export class HttpCluster implements wire.Cluster {
 
     watch(id: string, signal?: AbortSignal): AsyncIterable<wire.Heard> {
         return watch(this.api, `${path(id)}/stream`, signal);
+    }
+
+    async workflow(workflow: wire.NewWorkflow): Promise<string> {
+        return (await this.api.post<{ id: string }>("/api/v1/workflows", workflow)).id;
+    }
+
+    async workflowEnded(id: string, signal?: AbortSignal): Promise<wire.EndedWorkflow> {
+        const at = path(id, "workflows");
+        return await ended(this, at, (found) => workflowOver(this.api, at, found as WorkflowAnswer), signal);
+    }
+
+    async lookAtWorkflow(id: string): Promise<wire.EndedWorkflow | undefined> {
+        const at = path(id, "workflows");
+        return await workflowOver(this.api, at, await this.api.get(at));
     }
 
     async write(lease: wire.Lease, entries: readonly wire.NewEntry[]): Promise<wire.Answer> {
@@ -84,6 +100,10 @@ export class HttpCluster implements wire.Cluster {
         const body = { lease_token, jobs };
         const answer = await this.api.post<{ jobs: { id: string }[] }>(`${path(id)}/children`, body);
         return answer.jobs.map((child) => child.id);
+    }
+
+    async childWorkflow({ id, lease_token }: wire.Lease, child: wire.ChildWorkflow): Promise<string> {
+        return (await this.api.post<{ id: string }>(`${path(id)}/workflows`, { lease_token, ...child })).id;
     }
 
     async say({ id, lease_token }: wire.Lease, events: readonly wire.Said[]): Promise<void> {
@@ -117,8 +137,8 @@ export class HttpCluster implements wire.Cluster {
     }
 }
 
-function path(id: string): string {
-    return `${JOBS}/${encodeURIComponent(id)}`;
+function path(id: string, kind: wire.Kind = "jobs"): string {
+    return `/api/v1/${kind}/${encodeURIComponent(id)}`;
 }
 
 function artifact(project: string, name: string): string {

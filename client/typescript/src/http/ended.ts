@@ -1,5 +1,6 @@
-/** Waits until a job is over. */
+/** Waits until a job or a workflow is over. */
 
+import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { EndedJob } from "../cluster.js";
@@ -16,6 +17,7 @@ const LOOK_MS = 2;
 /** A job, over or not. */
 export interface Job {
     state: EndedJob["state"] | "blocked" | "scheduled" | "ready" | "leased";
+    project_id?: string;
     result?: unknown;
     error?: string | null;
 }
@@ -23,31 +25,40 @@ export interface Job {
 /** Nodes of older versions do not wait. */
 const old = new WeakSet<HttpCluster>();
 
-export async function ended(cluster: HttpCluster, path: string, signal?: AbortSignal): Promise<EndedJob> {
-    for (let pauseMs = 0; ; pauseMs = Math.min(pauseMs * PAUSE_MS.growth || PAUSE_MS.first, PAUSE_MS.longest)) {
-        const isWaited = cluster.watched <= WAIT.calls && !old.has(cluster);
-        const restMs = isWaited ? 0 : Math.max(pauseMs, cluster.watched * LOOK_MS);
-        if (restMs > 0) await sleep(restMs, undefined, { signal }).catch(() => signal?.throwIfAborted());
-        const job = over(await look(cluster, path, isWaited, signal));
-        if (job !== undefined) return job;
+/** Reads the job or workflow at a path until `endOf` finds that it is over. */
+export async function ended<T>(
+    cluster: HttpCluster,
+    path: string,
+    endOf: (found: unknown) => T | undefined | Promise<T | undefined>,
+    signal?: AbortSignal,
+): Promise<T> {
+    // Many runs may be waited for with one signal.
+    if (signal !== undefined) setMaxListeners(0, signal);
+    cluster.watched += 1;
+    try {
+        for (let pauseMs = 0; ; pauseMs = Math.min(pauseMs * PAUSE_MS.growth || PAUSE_MS.first, PAUSE_MS.longest)) {
+            const isWaited = cluster.watched <= WAIT.calls && !old.has(cluster);
+            const restMs = isWaited ? 0 : Math.max(pauseMs, cluster.watched * LOOK_MS);
+            if (restMs > 0) await sleep(restMs, undefined, { signal }).catch(() => signal?.throwIfAborted());
+            const found = await look(cluster, path, isWaited, signal);
+            const end = found === undefined ? undefined : await endOf(found);
+            if (end !== undefined) return end;
+        }
+    } finally {
+        cluster.watched -= 1;
     }
 }
 
-/** The job, if it is over. */
-export function over(job: Job | undefined): EndedJob | undefined {
-    const isOver = job?.state === "succeeded" || job?.state === "dead" || job?.state === "cancelled";
-    return isOver ? (job as EndedJob) : undefined;
+/** What is kept of the job, if it is over. */
+export function over({ state, project_id = "default", result, error = null }: Job): EndedJob | undefined {
+    const isOver = state === "succeeded" || state === "dead" || state === "cancelled";
+    return isOver ? { state, project_id, result, error } : undefined;
 }
 
-async function look(
-    cluster: HttpCluster,
-    path: string,
-    isWaited: boolean,
-    signal?: AbortSignal,
-): Promise<Job | undefined> {
-    if (!isWaited) return await cluster.api.get<Job>(path, { signal });
+async function look(cluster: HttpCluster, path: string, isWaited: boolean, signal?: AbortSignal): Promise<unknown> {
+    if (!isWaited) return await cluster.api.get(path, { signal });
     try {
-        return await cluster.api.get<Job>(`${path}?wait_ms=${WAIT.ms}`, { signal, waitMs: WAIT.ms });
+        return await cluster.api.get(`${path}?wait_ms=${WAIT.ms}`, { signal, waitMs: WAIT.ms });
     } catch (error) {
         if (!(error instanceof BravoError) || error.code !== "invalid_argument") throw error;
         old.add(cluster);

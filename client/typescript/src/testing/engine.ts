@@ -3,7 +3,7 @@
 import type { Answer, Entry, Heard, Lease, NewChild, NewEntry, NewJob, Park, Said } from "../cluster.js";
 import { BravoError } from "../errors.js";
 import type { Nack } from "../execution/outcome.js";
-import { enter, goesOn, isOver, newRow, type Row } from "./row.js";
+import { enter, goesOn, isOver, newRow, type Row, statusOf } from "./row.js";
 import { expect, met, send } from "./waits.js";
 
 /** What a queue does that nobody configured. */
@@ -31,9 +31,8 @@ export class Engine {
     enqueue(job: NewJob, parent?: Row["parent"]): Row {
         const { queue, unique_key } = job;
         const same = this.rows.find((row) => {
-            return (
-                unique_key !== undefined && row.job.unique_key === unique_key && row.job.queue === queue && !isOver(row)
-            );
+            const holds = !isOver(row) || row.job.unique_while_kept === true;
+            return unique_key !== undefined && row.job.unique_key === unique_key && row.job.queue === queue && holds;
         });
         if (same !== undefined) return same;
         const row = newRow(`test-${this.#rows.size + 1}`, job, this.#rows.size, parent);
@@ -211,7 +210,7 @@ export class Engine {
         }
         if (row.parent !== undefined) {
             const { row: parent, key } = row.parent;
-            const error = { code: state, detail: row.error ?? `the run is ${state}` };
+            const error = { code: statusOf(row), detail: row.error ?? `the run is ${state}` };
             enter(parent, state === "succeeded" ? { key, value: row.result ?? null } : { key, error });
             this.#meet(parent);
         }

@@ -2,12 +2,17 @@
 
 import type * as wire from "../cluster.js";
 import type { Definition } from "../definition.js";
+import { BravoError } from "../errors.js";
+import { projectOf } from "../execution/outcome.js";
 import { LOOK } from "../execution/waits.js";
 import { Engine } from "./engine.js";
 import { isOver } from "./row.js";
 import { Time } from "./time.js";
 import { questions } from "./waits.js";
 import { Worker } from "./worker.js";
+import { workflowOf, type Workflows } from "./workflows.js";
+
+const STREAM_LINK_MS = 600_000;
 
 /** Jobs, a worker for them, and their time. A refusal is a rejection, as over HTTP, so all calls are asynchronous. */
 export class Memory implements wire.Cluster {
@@ -18,9 +23,13 @@ export class Memory implements wire.Cluster {
     readonly #worker: Worker;
     readonly #time = new Time(this.#engine, () => this.#worker.work());
     readonly #artifacts = new Map<string, string>();
+    readonly #workflows: Workflows;
+    /** The date at which the engine's time began. */
+    readonly #began = Date.now();
 
-    constructor(tasks: readonly Definition[], replay: boolean) {
-        this.#worker = new Worker(this, this.#engine, tasks, replay);
+    constructor(tasks: readonly Definition[], workflows: Workflows, replay: boolean) {
+        this.#workflows = workflows;
+        this.#worker = new Worker(this, this.#engine, [...tasks, workflows.task], replay);
     }
 
     async enqueue(jobs: readonly wire.NewJob[]): Promise<string[]> {
@@ -42,8 +51,34 @@ export class Memory implements wire.Cluster {
         return isOver(this.#engine.row(id)) ? await this.ended(id) : undefined;
     }
 
-    async questions(): Promise<wire.Asked[]> {
-        return structuredClone(this.#engine.rows.flatMap(questions));
+    async questions(project?: string): Promise<wire.Asked[]> {
+        const rows = this.#engine.rows.filter(({ job }) => project === undefined || projectOf(job) === project);
+        return structuredClone(rows.flatMap(questions));
+    }
+
+    /** It leads nowhere. */
+    async link(id: string, question: string | undefined, ttlMs: number | undefined): Promise<wire.Signed> {
+        const open = questions(this.#engine.row(id));
+        if (question !== undefined && !open.some(({ name }) => name === question)) {
+            throw new BravoError("not_found", `run ${id} has no open question "${question}"`);
+        }
+        const [path, ms] =
+            question === undefined ? [`api/v1/jobs/${id}/stream`, ttlMs ?? STREAM_LINK_MS] : ["answer", ttlMs];
+        const expires_at = ms === undefined ? null : new Date(this.#began + this.now() + ms).toISOString();
+        return { url: `http://bravo.invalid/${path}?token=test`, expires_at };
+    }
+
+    async workflow(workflow: wire.NewWorkflow): Promise<string> {
+        return this.#engine.enqueue(plain(this.#workflows.job(workflow))).id;
+    }
+
+    async workflowEnded(id: string, signal?: AbortSignal): Promise<wire.EndedWorkflow> {
+        await this.ended(id, signal);
+        return workflowOf(this.#engine.row(id));
+    }
+
+    async lookAtWorkflow(id: string): Promise<wire.EndedWorkflow | undefined> {
+        return isOver(this.#engine.row(id)) ? await this.workflowEnded(id) : undefined;
     }
 
     async *watch(id: string, signal?: AbortSignal): AsyncGenerator<wire.Heard, void, undefined> {
@@ -89,6 +124,11 @@ export class Memory implements wire.Cluster {
 
     async children(lease: wire.Lease, jobs: readonly wire.NewChild[]): Promise<string[]> {
         return this.#engine.children(lease, plain(jobs)).map(({ id }) => id);
+    }
+
+    async childWorkflow(lease: wire.Lease, { workflow, ...child }: wire.ChildWorkflow): Promise<string> {
+        const [id = ""] = await this.children(lease, [{ ...child, job: this.#workflows.job(workflow) }]);
+        return id;
     }
 
     async say(lease: wire.Lease, events: readonly wire.Said[]): Promise<void> {

@@ -5,6 +5,9 @@ import { BravoError } from "../errors.js";
 import type { Leased } from "../execution/outcome.js";
 import type { Due } from "./waits.js";
 
+/** The queue of the jobs that stand for workflows. */
+export const WORKFLOWS = "~workflows";
+
 /** A job with its journal. */
 export interface Row {
     readonly id: string;
@@ -55,6 +58,11 @@ export function newRow(id: string, job: NewJob, place: number, parent: Row["pare
 
 export function isOver(row: Row): row is Row & { state: EndedJob["state"] } {
     return row.state === "succeeded" || row.state === "dead" || row.state === "cancelled";
+}
+
+/** Its state, in the words of a workflow if it stands for one. */
+export function statusOf({ job, state }: Row): string {
+    return job.queue === WORKFLOWS && state === "dead" ? "failed" : state;
 }
 
 /** Refuses what a job that is over cannot take. */

@@ -4,6 +4,7 @@ import type { App } from "../app.js";
 import type { Definition } from "../definition.js";
 import { testing } from "./context.js";
 import { Memory } from "./memory.js";
+import { Workflows } from "./workflows.js";
 
 /** Functions in place of those of tasks, by the tasks' names. */
 // eslint-disable-next-line @typescript-eslint/no-explicit-any
@@ -16,6 +17,8 @@ export interface TestOptions {
      * before fails.
      */
     replay?: boolean;
+    /** Functions in place of the workflows with these names: each gets the input, and gives the results by task. */
+    workflows?: Functions;
 }
 
 export async function test<T>(
@@ -23,7 +26,7 @@ export async function test<T>(
     tasks: ReadonlyMap<string, Definition>,
     replaced: Functions,
     body: () => Promise<T>,
-    { replay = false }: TestOptions,
+    { replay = false, workflows = {} }: TestOptions,
 ): Promise<T> {
     const functions = new Map(
         Object.entries(replaced).map(([name, fn]) => {
@@ -32,7 +35,7 @@ export async function test<T>(
             return [task, fn];
         }),
     );
-    const cluster = new Memory([...tasks.values()], replay);
+    const cluster = new Memory([...tasks.values()], new Workflows(workflows), replay);
     try {
         return await testing.run({ app, cluster, functions }, body);
     } finally {

@@ -1,0 +1,134 @@
+/** Workflows of the cluster, started by a program or as children of a run. */
+
+import type { Cluster, EndedWorkflow, NewWorkflow } from "./cluster.js";
+import { RunFailed } from "./errors.js";
+import { running } from "./execution/context.js";
+import { keyOf } from "./execution/key.js";
+import { projectOf } from "./execution/outcome.js";
+import { awaited, outside } from "./execution/outside.js";
+import type { Scope } from "./execution/scope.js";
+import { whole } from "./large.js";
+import type { Parent } from "./run.js";
+
+/** The result of each task of a workflow, by the task's id. */
+export type Results = Record<string, unknown>;
+
+/** A workflow that can be started. `R` is what its tasks give; nothing checks that. */
+export class Workflow<R = Results> {
+    readonly #cluster: () => Cluster;
+    readonly #fields: NewWorkflow;
+    readonly #key: string | undefined;
+
+    /** @internal */
+    constructor(cluster: () => Cluster, fields: NewWorkflow, key?: string) {
+        this.#cluster = cluster;
+        this.#fields = fields;
+        this.#key = key;
+    }
+
+    /**
+     * Starts the workflow, and waits for its result. Where the caller is a run, the workflow is cancelled with it, and
+     * no worker is held for the wait.
+     */
+    async run(input?: unknown): Promise<R> {
+        const scope = parentScope();
+        if (scope === undefined) return await (await this.start(input)).result();
+        const key = this.#next(scope, input);
+        const { journal, values, waits } = scope.execution;
+        return (await scope.call(async () => {
+            const found = journal.find(key);
+            if (found === undefined) await this.#child(scope, key, input, false);
+            return await wholes(scope, await values.read(found ?? (await waits.open({ key, child: true }))));
+        })) as R;
+    }
+
+    /** Starts the workflow. It goes on whatever becomes of the caller. */
+    async start(input?: unknown): Promise<WorkflowRun<R>> {
+        const [scope, cluster] = [parentScope(), this.#cluster()];
+        if (scope === undefined) return new WorkflowRun(cluster, await cluster.workflow({ ...this.#fields, input }));
+        const key = this.#next(scope, input);
+        // Its end may be in the journal before the code asks for it, which is no other way for a replay.
+        scope.execution.journal.find(key);
+        const id = await scope.call(() => this.#child(scope, key, input, true));
+        return new WorkflowRun(cluster, id, { id: scope.execution.job.id, key });
+    }
+
+    /** The same workflow with this key in the journal of a run, in place of its name and a digest of the input. */
+    options({ key }: { key: string }): Workflow<R> {
+        return new Workflow(this.#cluster, this.#fields, key);
+    }
+
+    #next(scope: Scope, input: unknown): string {
+        return scope.next(this.#key ?? keyOf(`workflow:${this.#fields.name}`, [input]));
+    }
+
+    async #child(scope: Scope, key: string, input: unknown, detached: boolean): Promise<string> {
+        await scope.ready();
+        // The project is always the run's.
+        const workflow = { ...this.#fields, project_id: undefined, input };
+        return await scope.execution.holder.workflow({ key, detached, workflow });
+    }
+}
+
+/** A workflow that was started. */
+export class WorkflowRun<R = Results> {
+    readonly #cluster: Cluster;
+    readonly #parent: Parent | undefined;
+
+    /** @internal */
+    constructor(
+        cluster: Cluster,
+        /** Its id, for the command line, the dashboard and the REST interface. */
+        readonly id: string,
+        parent?: Parent,
+    ) {
+        this.#cluster = cluster;
+        this.#parent = parent;
+    }
+
+    /**
+     * Waits until the workflow is over, and gives the result of each task by its id. Throws `RunFailed` if it `failed`
+     * or was `cancelled`. The signal ends the waiting, not the workflow.
+     */
+    async result(options: { signal?: AbortSignal } = {}): Promise<R> {
+        const scope = running.getStore();
+        if (this.#parent !== undefined && scope?.execution.job.id === this.#parent.id) {
+            return (await wholes(scope, await scope.wait({ key: this.#parent.key, child: true }))) as R;
+        }
+        const { status, error, project_id, results } = await awaited<EndedWorkflow>("workflow.result", this.id, {
+            look: () => this.#cluster.lookAtWorkflow(this.id),
+            wait: () => this.#cluster.workflowEnded(this.id, options.signal),
+        });
+        if (status !== "succeeded") throw new RunFailed(status, error ?? `workflow ${this.id} is ${status}`);
+        return (await loaded(this.#cluster, project_id, results)) as R;
+    }
+
+    /** Sends a value to the task that waits for this signal, or for the approval with this id. */
+    async signal(name: string, value: unknown = null): Promise<void> {
+        const send = (): Promise<void> => this.#cluster.signal(this.id, name, value, "workflows");
+        await outside("workflow.signal", [this.id, name, value], send);
+    }
+
+    /** Stops the workflow. One that is over stays as it is. */
+    async cancel(): Promise<void> {
+        await outside("workflow.cancel", [this.id], () => this.#cluster.cancel(this.id, "workflows"));
+    }
+}
+
+/** The run whose child a workflow becomes. What goes on after a run has returned is no part of it. */
+function parentScope(): Scope | undefined {
+    const scope = running.getStore();
+    return scope?.execution.state === "returned" ? undefined : scope;
+}
+
+/** The results that a run's journal has of its child. */
+async function wholes({ execution }: Scope, results: unknown): Promise<Results> {
+    const { cluster, job, activity } = execution;
+    return await activity.during(() => loaded(cluster, projectOf(job), results as Results));
+}
+
+/** The results themselves, also those that are artifacts. */
+async function loaded(cluster: Cluster, project: string, results: Results): Promise<Results> {
+    const each = Object.entries(results).map(async ([id, result]) => [id, await whole(cluster, project, result)]);
+    return Object.fromEntries(await Promise.all(each)) as Results;
+}
