@@ -147,6 +147,13 @@ impl NewJob {
         self
     }
 
+    /// A unique key that holds for as long as the job is kept, also after its end: whoever starts a run with it again gets
+    /// the first one, and so its result.
+    pub fn run_key(mut self, key: impl Into<String>) -> Self {
+        self.0.unique_while_kept = true;
+        self.unique_key(key)
+    }
+
     /// Jobs of one order key run one after the other.
     pub fn order_key(mut self, key: impl Into<String>) -> Self {
         self.0.order_key = Some(key.into());

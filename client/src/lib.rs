@@ -60,6 +60,7 @@ pub mod testing;
 mod verdict;
 mod webhooks;
 pub mod worker;
+mod workflow;
 mod workflows;
 
 pub use artifacts::{Artifact, Source};
@@ -72,3 +73,4 @@ pub use job::{Enqueued, JobId, NewJob};
 pub use producer::{Pending, Producer, ProducerBuilder};
 pub use run::{Call, Child, Emitted, Run, RunContext, RunError, RunStream, Step, Wait};
 pub use worker::{Failure, JobContext, Output, Summary, Worker, WorkerBuilder};
+pub use workflow::NewWorkflow;

@@ -28,6 +28,15 @@ impl Client {
         Ok(self.call(children, Repeat::Always, send).await?.jobs)
     }
 
+    /// Starts a workflow as a child of a run. The same key is the same workflow.
+    pub async fn spawn_workflow(
+        &self,
+        child: proto::SpawnWorkflowRequest,
+    ) -> Result<proto::WorkflowStatusResponse, Error> {
+        let send = |link: Link, request| async move { link.runs().spawn_workflow(request).await };
+        self.call(child, Repeat::Always, send).await
+    }
+
     /// Tells those who watch a run up to 1,000 events, under the run's lease.
     pub async fn emit(&self, id: &str, lease_token: u64, events: Vec<proto::Emitted>) -> Result<(), Error> {
         let idempotency_key = uuid::Uuid::new_v4().to_string();

@@ -12,16 +12,17 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bravo_api::proto;
+use bravo_api::{Code, proto};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::children::STARTED;
 use super::exchange::Exchange;
 use super::inner::Inner;
 use super::state::End;
 use super::{RunContext, Task};
 use crate::worker::Ended;
-use crate::{Failure, JobContext, Output};
+use crate::{Error, Failure, JobContext, Output};
 
 /// How long code may await something unknown beside its waits before it is parked all the same.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -35,16 +36,20 @@ const RELEASE: Duration = Duration::from_millis(20);
 /// Entries that the code hears of before other tasks have their turn.
 const AT_ONCE: u32 = 64;
 
-type Code = BoxFuture<'static, Result<Output, Failure>>;
+type Function = BoxFuture<'static, Result<Output, Failure>>;
 
 /// Does a job as a run, to its end or until it is parked.
 pub(crate) async fn execute(job: JobContext, exchange: Arc<Exchange>, task: &Task) -> Ended {
     let mut journal = job.take_journal().unwrap_or_default();
+    let mut has_lost_children = false;
     loop {
         let run = match Inner::open(job.clone(), exchange.clone(), journal).await {
             Ok(run) => Arc::new(run),
             Err(error) => return Ended::Done(Err(Failure::not_now(format!("its journal: {error}"), AGAIN))),
         };
+        if has_lost_children {
+            run.state.lock().ignore(STARTED);
+        }
         if let Some(replays) = &exchange.replays {
             replays.begin(job.id());
         }
@@ -58,6 +63,9 @@ pub(crate) async fn execute(job: JobContext, exchange: Arc<Exchange>, task: &Tas
         };
         if let Some(ended) = ended {
             return ended;
+        }
+        if run.state.lock().has_lost_children && std::mem::replace(&mut has_lost_children, true) {
+            return End::Refused("the cluster does not take what the run waits for".into()).into();
         }
         journal = proto::JournalPart { entries: Vec::new(), next: Some(0) };
     }
@@ -73,8 +81,8 @@ impl Drop for Over {
 }
 
 impl Inner {
-    /// How the lease ends; none: a test has the code begin anew under the same lease.
-    async fn drive(&self, code: &mut Code) -> Option<Ended> {
+    /// How the lease ends; none: the code is to begin anew under the same lease.
+    async fn drive(&self, code: &mut Function) -> Option<Ended> {
         let mut heard = 0;
         loop {
             self.alarm.take();
@@ -107,6 +115,9 @@ impl Inner {
             }
             if let Err(ended) = self.wait_for_more(Instant::now()).await {
                 return Some(ended);
+            }
+            if self.state.lock().has_lost_children {
+                return None;
             }
         }
     }
@@ -198,7 +209,12 @@ impl Inner {
                 }
             };
             let is_known = park.cancel_known;
-            let Some(result) = self.heard(self.exchange.parks.send(park).await).await? else { continue };
+            let answer = self.exchange.parks.send(park).await;
+            if self.misses_children(&answer) {
+                self.job.leave(false);
+                return Ok(());
+            }
+            let Some(result) = self.heard(answer).await? else { continue };
             if result.parked {
                 return Err(Ended::Gone);
             }
@@ -209,6 +225,15 @@ impl Inner {
             self.state.lock().add(result.entries);
             return Ok(());
         }
+    }
+
+    /// Whether a park was refused because children are gone whose ids the journal has. A retry from the end of a child does
+    /// that, and the code then begins anew and starts them again.
+    fn misses_children(&self, answer: &Result<proto::RunResult, Error>) -> bool {
+        let is_refused = answer.as_ref().is_ok_and(|result| result.code == Code::InvalidArgument.as_str());
+        let mut state = self.state.lock();
+        state.has_lost_children = is_refused && state.begin_with(STARTED).next().is_some();
+        state.has_lost_children
     }
 }
 

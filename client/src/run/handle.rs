@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use bravo_api::json::JobAnswer;
+use bravo_api::json::{JobAnswer, LinkAnswer};
 use bravo_api::{Code, proto};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::RunStream;
+use crate::client::Repeat;
+use crate::job::millis;
+use crate::net::Link;
 use crate::rest::{encoded, json};
 use crate::{Client, Error, NewJob};
 
@@ -99,6 +102,20 @@ impl Run {
     /// What it [emits](crate::RunContext::emit) until it is over, beginning with what the cluster still has of that.
     pub fn stream(&self) -> RunStream {
         RunStream::new(&self.client, &self.id)
+    }
+
+    /// A link by which a browser without a key follows its stream. It holds for `ttl`: ten minutes unless given, a day at most.
+    pub async fn stream_link(&self, ttl: Option<Duration>) -> Result<LinkAnswer, Error> {
+        let request = proto::MakeStreamLinkRequest { id: self.id.clone(), ttl_ms: ttl.map(millis) };
+        let send = |link: Link, request| async move { link.runs().make_stream_link(request).await };
+        self.client.call(request, Repeat::Always, send).await.map(LinkAnswer::from)
+    }
+
+    /// A link to a page at which somebody without a key answers an open question. It ends with the question, or after `ttl`.
+    pub async fn answer_link(&self, name: &str, ttl: Option<Duration>) -> Result<LinkAnswer, Error> {
+        let request = proto::MakeAnswerLinkRequest { id: self.id.clone(), name: name.into(), ttl_ms: ttl.map(millis) };
+        let send = |link: Link, request| async move { link.runs().make_answer_link(request).await };
+        self.client.call(request, Repeat::Always, send).await.map(LinkAnswer::from)
     }
 
     /// Answers a question; [`Code::Conflict`] if somebody did before.

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::alarm::Alarm;
-use super::child::Children;
+use super::children::Children;
 use super::exchange::Exchange;
 use super::state::{End, State};
 use super::told::Told;

@@ -14,6 +14,7 @@ mod batch;
 mod call;
 mod calls;
 mod child;
+mod children;
 mod context;
 mod drive;
 mod exchange;

@@ -68,6 +68,8 @@ pub(super) struct State {
     /// The code has heard of the cancel.
     has_raised: bool,
     pub(super) end: Option<End>,
+    /// The cluster no longer has children that the journal says were started.
+    pub(super) has_lost_children: bool,
 }
 
 impl State {
@@ -98,6 +100,11 @@ impl State {
     /// Entries whose keys begin like this.
     pub(super) fn begin_with(&self, start: &str) -> impl Iterator<Item = &proto::JournalEntry> {
         self.entries.values().filter(move |entry| entry.key.starts_with(start))
+    }
+
+    /// Goes on as if the journal had no such entries.
+    pub(super) fn ignore(&mut self, start: &str) {
+        self.entries.retain(|key, _| !key.starts_with(start));
     }
 
     /// A call asks for the entry of a key, and waits for it if there is none. Whoever has a waker of its own is woken by it.

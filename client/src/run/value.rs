@@ -1,11 +1,14 @@
 //! Values on their way into the journal and out of it. Large ones are artifacts, of which the journal has the name.
 
+use std::collections::BTreeMap;
+
 use bravo_api::proto;
 use bytes::Bytes;
 use proto::journal_entry::What;
 use serde::de::DeserializeOwned;
 use serde::de::value::{Error as Unreadable, SeqDeserializer};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 use super::RunContext;
 use super::inner::Inner;
@@ -64,6 +67,17 @@ impl Inner {
             *data = self.exchange.client.whole(self.job.project(), data.clone()).await?;
         }
         self.value(entry).await
+    }
+
+    /// The same for a workflow, whose entry has the result of each task by the task's id.
+    pub(super) async fn results<T: DeserializeOwned>(&self, entry: proto::JournalEntry) -> Result<T, Failure> {
+        let key = entry.key.clone();
+        let mut results: BTreeMap<String, Box<RawValue>> = self.value(entry).await?;
+        for result in results.values_mut() {
+            let text = self.exchange.client.whole(self.job.project(), result.get().to_owned().into()).await?;
+            *result = serde_json::from_slice(&text).map_err(|error| unreadable(&key, &error))?;
+        }
+        serde_json::from_slice(&serde_json::to_vec(&results)?).map_err(|error| unreadable(&key, &error))
     }
 
     /// What an entry stands for.

@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const STUCK: Duration = Duration::from_secs(1);
 
 impl State {
-    /// When the next job is due; none: no job will be unless somebody does something.
+    /// When the next job or workflow is due; none: nothing will be unless somebody does something.
     fn next_job_at(&self) -> Option<u64> {
         let filter = ListFilter::default();
         let jobs = view::list(&self.rows, &filter, None, limits::LIST_PAGE_MAX).jobs;
@@ -29,7 +29,7 @@ impl State {
             JobState::Blocked => view::run(&self.rows, job.seq)?.wakes_at,
             _ => None,
         });
-        due.min()
+        due.chain(self.next_for_workflows()).min()
     }
 
     /// Whether a worker holds a job.

@@ -48,6 +48,8 @@ pub(super) struct State {
     pub(super) waiting: usize,
     /// Queues that the test has started workers for.
     pub(super) served: HashSet<String>,
+    /// The tasks that the test has given for the names of templates, as JSON.
+    pub(super) templates: HashMap<String, Bytes>,
     /// What runs told, by job.
     pub(super) told: HashMap<String, Vec<proto::Emitted>>,
     /// Versions of artifacts by their paths.
@@ -82,6 +84,7 @@ impl Memory {
             ahead_ms: crate::job::millis(epoch),
             waiting: 0,
             served: HashSet::new(),
+            templates: HashMap::new(),
             told: HashMap::new(),
             artifacts: HashMap::new(),
         };

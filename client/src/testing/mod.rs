@@ -32,6 +32,7 @@ mod rest;
 mod runs;
 mod streams;
 mod work;
+mod workflows;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -111,6 +112,11 @@ impl TestCluster {
     /// reaches other steps, it is dead, with an error that says which.
     pub fn work_with_replays(&self, worker: WorkerBuilder) {
         self.work(worker.replays());
+    }
+
+    /// Has workflows that runs start from a template of this name be made of these tasks: a list as the REST interface takes it.
+    pub fn template(&self, name: &str, tasks: &Value) {
+        self.memory.state.lock().templates.insert(name.to_owned(), tasks.to_string().into());
     }
 
     /// What a run told those who watch it, as the stream of its events has it.

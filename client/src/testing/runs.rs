@@ -4,7 +4,8 @@ use bravo_api::convert::{jobs, runs};
 use bravo_api::problem::status_of;
 use bravo_api::proto;
 use bravo_api::proto::runs_server::Runs;
-use bravo_model::run::Retry;
+use bravo_model::run::{Retry, SpawnWorkflow};
+use bravo_model::workflow::WorkflowId;
 use bravo_model::{Command, Reply, limits, view};
 use tonic::{Request, Response};
 
@@ -44,8 +45,21 @@ impl Runs for Node {
         }
     }
 
-    async fn spawn_workflow(&self, _: Request<proto::SpawnWorkflowRequest>) -> Answered<proto::WorkflowStatusResponse> {
-        Err(tonic::Status::unimplemented("a cluster in memory has no workflows"))
+    async fn spawn_workflow(
+        &self,
+        request: Request<proto::SpawnWorkflowRequest>,
+    ) -> Answered<proto::WorkflowStatusResponse> {
+        let proto::SpawnWorkflowRequest { id, lease_token: token, key, detached, workflow } = request.into_inner();
+        let seq = jobs::job_id(&id).map_err(status_of)?.seq;
+        let workflow = self.state.lock().workflow(workflow.unwrap_or_default()).map_err(status_of)?;
+        let spawn = SpawnWorkflow { seq, token, key, is_detached: detached, workflow };
+        match self.ask(Command::SpawnWorkflow(Box::new(spawn))).map_err(status_of)? {
+            Reply::Workflow { seq, status } => Ok(Response::new(proto::WorkflowStatusResponse {
+                id: WorkflowId { partition: 0, seq }.to_string(),
+                status: proto::WorkflowStatus::from(status).into(),
+            })),
+            reply => Err(wrong(&reply)),
+        }
     }
 
     async fn make_answer_link(&self, _: Request<proto::MakeAnswerLinkRequest>) -> Answered<proto::Link> {

@@ -5,6 +5,7 @@
 mod artifacts;
 mod backups;
 mod calls;
+mod children;
 mod cli;
 mod conformance;
 mod dev;

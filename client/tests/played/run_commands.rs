@@ -53,3 +53,13 @@ async fn a_run_is_started_looked_at_answered_and_retried_by_commands() {
     cluster.pass(Duration::from_secs(1)).await;
     assert_eq!(said(&cluster, &format!("run cancel {other}")).await.unwrap(), format!("{other} cancelled\n"));
 }
+
+#[tokio::test]
+async fn a_run_key_names_its_run_also_after_the_end() {
+    let cluster = TestCluster::start().await.unwrap();
+    let start = async |key: &str| said(&cluster, &format!("run start report --run-key {key}")).await.unwrap();
+    let first = start("a").await;
+    said(&cluster, &format!("run cancel {}", first.trim())).await.unwrap();
+    assert_eq!(start("a").await, first);
+    assert_ne!(start("b").await, first);
+}

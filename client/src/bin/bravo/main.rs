@@ -64,7 +64,7 @@ commands! {
     job => Job,
     /// Start, look at, follow, answer, cancel and retry durable runs
     run => Run,
-    /// Look at what runs ask people
+    /// Look at what runs ask people, and make links to answer it
     question => Question,
     /// Configure, look at, switch and sweep queues
     queue => Queue,

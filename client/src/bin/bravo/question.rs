@@ -1,6 +1,8 @@
 //! `bravo question`: what runs ask people.
 
-use bravo_client::json::{ListQuestionsQuery, QuestionListAnswer};
+use std::time::Duration;
+
+use bravo_client::json::{LinkAnswer, ListQuestionsQuery, QuestionListAnswer};
 use clap::Subcommand;
 
 use crate::exit::Failure;
@@ -27,13 +29,36 @@ enum Command {
         #[arg(long)]
         cursor: Option<String>,
     },
+    /// Print a link to a page at which somebody without a key answers an open question
+    Link {
+        /// The run
+        id: String,
+        /// The question
+        name: String,
+        /// How long the link holds at most; it ends with its question
+        #[arg(long, value_name = "MS")]
+        ttl_ms: Option<u64>,
+    },
 }
 
 pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
-    let Command::List { project, limit, cursor } = args.command;
-    let query = ListQuestionsQuery { project_id: project, limit, cursor };
-    let page = global.client()?.questions(query.into_message()).await?;
-    show(global.output, &QuestionListAnswer::from(page), rows)
+    let client = global.client()?;
+    match args.command {
+        Command::List { project, limit, cursor } => {
+            let query = ListQuestionsQuery { project_id: project, limit, cursor };
+            show(global.output, &QuestionListAnswer::from(client.questions(query.into_message()).await?), rows)
+        }
+        Command::Link { id, name, ttl_ms } => {
+            show_link(client.run(id).answer_link(&name, ttl_ms.map(Duration::from_millis)).await?, global)
+        }
+    }
+}
+
+/// Prints a link. A cluster without `links.base_url` gives only a path, which people get at the first server.
+pub(crate) fn show_link(link: LinkAnswer, global: &Global) -> Result<(), Failure> {
+    let server =
+        global.servers.first().filter(|_| link.url.starts_with('/')).map_or("", |url| url.trim_end_matches('/'));
+    show(global.output, &link, |link| format!("{server}{}\n", link.url))
 }
 
 fn rows(page: &QuestionListAnswer) -> String {

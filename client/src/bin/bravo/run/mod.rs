@@ -4,6 +4,8 @@ mod follow;
 mod journal;
 mod waiting;
 
+use std::time::Duration;
+
 use bravo_client::json::JobStateAnswer;
 use bravo_client::{Client, NewJob};
 use clap::Subcommand;
@@ -11,6 +13,7 @@ use clap::Subcommand;
 use crate::exit::Failure;
 use crate::global::Global;
 use crate::output::{put, show};
+use crate::question::show_link;
 use crate::text::pasted;
 use crate::workflow::raw;
 
@@ -35,6 +38,14 @@ enum Command {
     Follow {
         /// Its id
         id: String,
+    },
+    /// Print a link by which a browser without a key follows what a run emits
+    Link {
+        /// Its id
+        id: String,
+        /// How long the link holds, up to a day; ten minutes unless given
+        #[arg(long, value_name = "MS")]
+        ttl_ms: Option<u64>,
     },
     /// Answer a question of a run, or send it another signal
     Answer {
@@ -77,6 +88,9 @@ struct Start {
     /// The project
     #[arg(long)]
     project: Option<String>,
+    /// While a run with this key is kept, also after its end, print its id and start no other
+    #[arg(long, value_name = "KEY")]
+    run_key: Option<String>,
 }
 
 pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
@@ -86,6 +100,9 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
         Command::List(list) => return waiting::run(list, &client, global.output).await,
         Command::Show { id } => return journal::run(&id, &client, global.output).await,
         Command::Follow { id } => return follow::run(&id, &client, global.output).await,
+        Command::Link { id, ttl_ms } => {
+            return show_link(client.run(id).stream_link(ttl_ms.map(Duration::from_millis)).await?, global);
+        }
         Command::Answer { id, name, answer } => {
             let answer = raw("JSON", Some(answer))?.map(|answer| answer.0).unwrap_or_default();
             client.signal_run(&id, &name, answer).await?
@@ -111,6 +128,9 @@ async fn begin(start: Start, client: &Client) -> Result<(), Failure> {
     }
     if let Some(project) = start.project {
         job = job.project(project);
+    }
+    if let Some(key) = start.run_key {
+        job = job.run_key(key);
     }
     put(&format!("{}\n", client.start_job(job).await?.id())).map(drop)
 }
