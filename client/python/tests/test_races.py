@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from bravo_queue import App, ask, sleep, wait_for
+from bravo_queue import App, ask, sleep
+from working import asked, working
 
 pytestmark = pytest.mark.anyio
 
@@ -88,28 +89,49 @@ async def test_a_child_that_ended_while_a_step_worked_wins_against_it_in_a_repla
     assert winners == [["child"]] * 2
 
 
-@pytest.mark.parametrize("wait", [ask, wait_for])
-async def test_a_run_hears_of_a_signal_while_a_step_works(wait: Any) -> None:
-    app = App()
-    began = asyncio.Event()
+@pytest.mark.parametrize("is_real", [False, True])
+async def test_a_run_hears_of_an_answer_while_a_step_works(server: str, is_real: bool) -> None:
+    app = App(server)
+    began, calls = asyncio.Event(), []
 
     @app.task
-    async def endless() -> None:
+    async def tireless() -> None:
         began.set()
         await asyncio.sleep(3600)
 
     @app.task
-    async def main() -> list[str]:
-        work, stop = asyncio.create_task(endless()), asyncio.create_task(wait("stop"))
+    async def stoppable() -> Any:
+        calls.append("stoppable")
+        work, stop = asyncio.create_task(tireless()), asyncio.create_task(ask("stop"))
         await asyncio.wait([work, stop], return_when=asyncio.FIRST_COMPLETED)
         work.cancel()
-        return [stop.result()]
+        return stop.result()
+
+    async with working(app) if is_real else app.test():
+        run = await stoppable.start()
+        await (asked(app, "stop") if is_real else began.wait())
+        await run.answer("stop", "now")
+        assert await run.result() == "now"
+    assert calls == ["stoppable"]
+
+
+async def test_a_step_beside_a_wait_takes_as_long_as_it_needs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("bravo_queue._testing._PATIENCE_S", 0.01)
+    app = App()
+    calls: list[str] = []
+
+    @app.task
+    async def slow() -> None:
+        calls.append("slow")
+        await asyncio.gather(asyncio.sleep(0.2), asyncio.sleep(0.1))
+
+    @app.task
+    async def main() -> None:
+        await asyncio.gather(ask("publish", timeout="1d"), slow())
 
     async with app.test():
-        run = await main.start()
-        await began.wait()
-        await run.signal("stop", "now")
-        assert await run.result() == ["now"]
+        await main.run()
+    assert calls == ["slow"]
 
 
 async def test_what_one_branch_did_is_written_before_another_one_parks_the_run() -> None:

@@ -49,6 +49,8 @@ class Execution:
         self.cancelled = Cancel((), self._tell_cancel)
         self._main: asyncio.Task[Any] | None = None
         self._tasks: dict[Any, asyncio.Task[Any] | None] = {}
+        self._steps: dict[Any, Scope] = {}
+        """Of the tasks that belong to a step, which one."""
         self._threads: set[int] = set()
         self._is_replay = False
         self.failures = Failures()
@@ -116,10 +118,13 @@ class Execution:
 
         def left(task: object) -> None:
             self._tasks.pop(task, None)
+            self._steps.pop(task, None)
             scope.tasks.discard(task)
 
         if not self.is_ended:
             self._tasks[task] = asyncio.current_task()
+            if scope.step:
+                self._steps[task] = scope
             scope.tasks.add(task)
             task.add_done_callback(left)
 
@@ -143,8 +148,13 @@ class Execution:
         """Whether the code can go on before something comes that it waits for. None if it awaits something unknown."""
         if self._threads or self.order.is_busy:
             return True
-        found = [computes(task, self.waits.futures, self._tasks) for task in self._tasks]
+        found = [self._computes(task) for task in self._tasks]
         return True if True in found else None if None in found else False
+
+    def _computes(self, task: asyncio.Task[Any]) -> bool | None:
+        """What a step awaits elsewhere is its work, however long that takes, unless the step has a wait itself."""
+        found, step = computes(task, self.waits.futures, self._tasks), self._steps.get(task)
+        return True if found is None and step is not None and not step.waits else found
 
     def _may_race(self) -> bool:
         """Whether some task does not just wait for all that it started, and so may notice which of them ends first."""

@@ -25,10 +25,20 @@ class Scope:
     def __init__(self, run: Execution, step: str = "") -> None:
         self.run = run
         self.step = step
+        self.outer = SCOPE.get() if step else None
+        self.waits = 0
+        """The open waits of this code, and of the steps in it."""
         self.has_emitted = False
         self.tasks: set[object] = set()
         """Tasks that this code started, which may outlive it."""
         self._counts: dict[str, int] = {}
+
+    def count_wait(self, change: int) -> None:
+        """A wait of this code begins or ends."""
+        scope: Scope | None = self
+        while scope is not None:
+            scope.waits += change
+            scope = scope.outer
 
     def key(self, name: str) -> str:
         """The key of the next call that has this name."""

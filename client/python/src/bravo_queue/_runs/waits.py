@@ -16,6 +16,7 @@ from .._errors import BravoError
 from .batch import apart
 from .idle import has_timeout
 from .journal import Entry
+from .scope import SCOPE, Scope
 
 if TYPE_CHECKING:
     from .execution import Execution
@@ -109,6 +110,8 @@ class Waits:
         self._changed.set()
 
     async def _held(self, future: asyncio.Future[Entry], key: str | None) -> Entry:
+        scope = SCOPE.get() or Scope(self._run)
+        scope.count_wait(1)
         self.futures.add(future)
         self._changed.set()
         if self._watch is None or self._watch.done():
@@ -116,6 +119,7 @@ class Waits:
         try:
             return await future
         finally:
+            scope.count_wait(-1)
             self.futures.discard(future)
             if key is not None:
                 self._open.pop(key, None)
