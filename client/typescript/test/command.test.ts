@@ -1,10 +1,12 @@
 /** The command `bravo-queue`, as a process. */
 
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
+import { fileURLToPath } from "node:url";
 
 import { App } from "../src/index.js";
 import { dev, ended, folder, program } from "./cluster.js";
@@ -66,6 +68,18 @@ test("a worker that is reloaded does not outlive the command", async () => {
     // Its output is closed when both processes have ended.
     const closed = once(child, "close");
     child.kill("SIGKILL");
+    await closed;
+});
+
+test("the command ends with the shell that npx started it in", async () => {
+    const main = fileURLToPath(new URL("../src/command/main.js", import.meta.url));
+    const args = ["-c", '"$@"; true', "sh", process.execPath, main, files({ "app.mjs": greeter("hello") })];
+    const shell = spawn("sh", args, { env: { ...process.env, npm_command: "exec" } });
+    const closed = once(shell, "close");
+    shell.stderr.resume();
+    shell.stdout.resume();
+    assert.equal(await greet.run("ann"), "hello ann");
+    shell.kill("SIGTERM");
     await closed;
 });
 

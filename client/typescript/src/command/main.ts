@@ -18,6 +18,7 @@ Works on the tasks of the App that a file exports.
 
 /** Set in the process that `--reload` starts. */
 const RELOADED = "BRAVO_QUEUE_RELOADED";
+const LOOK_MS = 500;
 
 interface Options {
     file: string;
@@ -66,8 +67,18 @@ async function work({ file, queues, concurrency }: Options, isReloaded: boolean)
     await app.work({ ...(queues && { queues }), concurrency, grace: isReloaded ? "1s" : "30s", signal: stop.signal });
 }
 
+/** npx hands SIGTERM to a shell, which ends without handing it on. So the end of that shell counts as the signal. */
+function endWithShell(): void {
+    const shell = process.ppid;
+    setInterval(() => {
+        // An event is no second signal for a worker that is stopping already. One that is not up yet hears it later.
+        if (process.ppid !== shell) process.emit("SIGTERM", "SIGTERM");
+    }, LOOK_MS).unref();
+}
+
 const asked = options();
 const isReloaded = process.env[RELOADED] !== undefined && process.send !== undefined;
+if (process.env.npm_command === "exec" && !isReloaded) endWithShell();
 try {
     if (asked.reload && !isReloaded) await reload(dirname(asked.file), { [RELOADED]: "1" });
     else await work(asked, isReloaded);
