@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Needs npm. Makes the package for npm; scripts/package/make.sh calls it.
+# Needs npm. Makes the packages for npm, of the programs and of the library; scripts/package/make.sh calls it.
 set -euo pipefail
 if [ "$ARCH" != x86_64 ]; then
     # npm keeps one package of a name and version, whatever machine it is for.
@@ -11,4 +11,10 @@ cp deploy/npm/package.json deploy/npm/README.md LICENSE "$WORK/THIRD-PARTY-LICEN
 install -D -t "$source/bin" "$WORK/bin/bravod" "$WORK/bin/bravo"
 cd "$source"
 npm pkg set "version=$VERSION"
+npm pack --silent --pack-destination "$OUT" > log
+cd "$OLDPWD/client/typescript"
+mkdir "$source/library"
+cp -r src ./*.json README.md ../../LICENSE "$source/library"
+cd "$source/library"
+npm ci --silent --no-audit --no-fund
 npm pack --silent --pack-destination "$OUT" > log

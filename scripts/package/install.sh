@@ -26,12 +26,18 @@ use_archives() { PATH=$1:$PATH alone bravod --data-dir "$1/data"; }
 
 install_python-wheel() {
     python3 -m venv "$1"
-    "$1/bin/pip" install --quiet --no-index "$made"/*.whl
+    "$1/bin/pip" install --quiet --disable-pip-version-check "$(echo "$made"/bravo_queue-*.whl)[dev]" "$made"/bravo_queue_server-*.whl
 }
-use_python-wheel() { PATH=$1/bin:$PATH alone bravod dev; }
+use_python-wheel() {
+    PATH=$1/bin:$PATH alone bravod dev
+    "$1/bin/python" -m bravo_queue --help > /dev/null
+}
 
 install_npm() { npm install --silent --no-audit --no-fund --prefix "$1" "$made"/*.tgz; }
-use_npm() { PATH=$1/node_modules/.bin:$PATH alone bravod dev; }
+use_npm() {
+    PATH=$1/node_modules/.bin:$PATH alone bravod dev
+    (cd "$1" && node --input-type=module --eval 'import { App } from "bravo-queue"; new App();')
+}
 
 # Unpacked before, since the podman of Debian 12 loads no image that gzip packed.
 install_docker() { gunzip --stdout "$made"/bravo-*-image-*.tar.gz | podman load --quiet > /dev/null; }
