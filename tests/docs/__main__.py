@@ -3,7 +3,8 @@
     PYTHONPATH=tests/promises python3 tests/docs [PAGE...]
 
 BRAVO_BIN names a folder with `bravo`, `bravod` and `bravo-agent`; commands of programs that it lacks are not looked at.
-With the first two, the blocks of the kind `console` are played. PAGEs are played alone.
+With the first two, the blocks of the kind `console` are played. PAGEs are played alone. BRAVO_TRACES names a folder with the
+load traces of docs/forecast.md, whose pictures are then drawn and compared.
 """
 
 import os
@@ -15,6 +16,7 @@ from pathlib import Path
 
 import commands
 import links
+import pictures
 import played
 import reference
 import typed
@@ -68,6 +70,9 @@ def main() -> int:
         found = links.broken(page) + typed.broken(page.read_text(encoding="utf-8"), known)
         wrong += [f"{page.relative_to(ROOT)}: {what}" for what in found]
     wrong += stumbles([page for page in pages if page != PLAYED_ELSEWHERE])
+    traces = Path(os.environ.get("BRAVO_TRACES", ""))
+    if known and "BRAVO_TRACES" in os.environ and traces.is_dir():
+        wrong += pictures.outdated(ROOT / "docs/scaling", Path(os.environ["BRAVO_BIN"], "bravo").resolve(), traces)
     print("\n".join(wrong) or f"{len(pages)} pages and {len(known)} commands agree")
     return len(wrong)
 

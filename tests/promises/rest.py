@@ -84,7 +84,9 @@ class _Comparison:
 
     def _contents(self, place: str, old: Schema, new: Schema, *, sent: bool) -> Iterator[str]:
         for kind, content in old.get("content", {}).items():
-            if content.get("schema", {}).get("items") == BYTE and new.get("content") == {"application/octet-stream": {}}:
+            if content.get("schema", {}).get("items") == BYTE and new.get("content") == {
+                "application/octet-stream": {}
+            }:
                 continue
             if kind not in new.get("content", {}):
                 yield f"{place}: {kind} is gone"
