@@ -105,11 +105,23 @@ async fn fill(at: SocketAddr) -> (Vec<String>, (String, u64)) {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let mut paths: Vec<String> = jobs.iter().map(|id| format!("/api/v1/jobs/{id}")).collect();
+    paths.extend([format!("/api/v1/jobs/{}/journal", asking_run(at).await), "/api/v1/questions".into()]);
     paths.push(format!("/api/v1/workflows/{}", workflow["id"].as_str().unwrap()));
     let others = ["templates/two", "schedules/yearly", "quotas/shop", "lifecycle/shop"];
     paths.extend(others.iter().map(|path| format!("/api/v1/{path}")));
     paths.extend(["small", "large", "old/large"].iter().map(|path| format!("/api/v1/artifacts/shop/{path}")));
     (paths, held)
+}
+
+/// A run that has done a step, and waits for a person.
+async fn asking_run(at: SocketAddr) -> String {
+    enqueue(at, json!({"queue": "runs"})).await;
+    let (id, token) = lease(at, "runs").await;
+    let journal = json!({"id": id, "lease_token": token, "entries": [{"key": "plan", "value": "tea"}]});
+    post(at, "/api/v1/jobs/journal", json!({"journals": [journal]})).await;
+    let park = json!({"id": id, "lease_token": token, "waits": [{"key": "ask", "signal": "ok", "question": {}}]});
+    assert_eq!(post(at, "/api/v1/jobs/park", json!({"parks": [park]})).await["results"][0]["parked"], true);
+    id
 }
 
 fn text(length: usize) -> String {
@@ -156,6 +168,9 @@ async fn all_that_a_cluster_holds_is_there_in_the_one_that_it_is_restored_into()
             .await["jobs"][0]["duplicate"],
         true
     );
+    let run = get(nodes[1], "/api/v1/questions").await.ok()["questions"][0]["job_id"].as_str().unwrap().to_owned();
+    post(nodes[2], &format!("/api/v1/jobs/{run}/signals/ok"), json!(true)).await;
+    assert_eq!(lease(nodes[0], "runs").await.0, run);
     let audit = get(nodes[0], "/api/v1/audit").await.ok();
     assert!(audit["entries"].as_array().unwrap().iter().any(|entry| entry["action"] == "cluster.restore"));
 

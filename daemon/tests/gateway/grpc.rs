@@ -234,6 +234,28 @@ async fn what_came_before_a_message_that_ends_the_stream_is_answered() {
 }
 
 #[tokio::test]
+async fn a_run_writes_and_waits_on_its_workers_stream_and_comes_back_there_with_its_journal() {
+    let mut jobs = JobsClient::new(channel(1).await);
+    jobs.enqueue(proto::EnqueueRequest { jobs: vec![job("streamed-run")], ..Default::default() }).await.unwrap();
+    let mut worker = Worker::open_as("runner", 0, &["streamed-run"]).await;
+    worker.ask(Ask::Credit(proto::Credit { n: 1 })).await;
+    let proto::LeasedJob { id, lease_token, .. } = worker.jobs(1).await.remove(0);
+    let entries = vec![proto::JournalEntry { key: "step".into(), ..Default::default() }];
+    let journals = vec![proto::Journal { id: id.clone(), lease_token, lease_ms: None, entries }];
+    let wait = proto::Wait { key: "pause".into(), end: Some(proto::wait::End::DelayMs(1)), ..Default::default() };
+    let parks = vec![proto::Park { id, lease_token, waits: vec![wait], ..Default::default() }];
+    let journal = Ask::Journal(proto::JournalBatch { sequence: 1, journals });
+    for (sequence, ask) in [(1, journal), (2, Ask::Park(proto::ParkBatch { sequence: 2, parks }))] {
+        worker.ask(ask).await;
+        let Some(Said::RunResults(said)) = worker.next(20_000).await else { panic!("no results") };
+        assert_eq!((said.sequence, &*said.results[0].code, said.results[0].parked), (sequence, "", sequence == 2));
+    }
+    worker.ask(Ask::Credit(proto::Credit { n: 1 })).await;
+    let journal = worker.jobs(1).await.remove(0).journal.unwrap();
+    assert_eq!(journal.entries.iter().map(|entry| &entry.key).collect::<Vec<_>>(), ["step", "pause"]);
+}
+
+#[tokio::test]
 async fn a_worker_is_told_of_a_cancel_at_once_whichever_nodes_it_goes_through() {
     let mut jobs = JobsClient::new(channel(2).await);
     let mut worker = Worker::open_as("canceller", 0, &["unwanted"]).await;

@@ -243,7 +243,19 @@ async fn runs_are_there_over_grpc() {
     assert!(parked.results[0].parked);
     let told = proto::SignalRunRequest { id: id.clone(), name: "s".into(), ..proto::SignalRunRequest::default() };
     client.signal(told).await.unwrap();
-    let read = client.read_journal(proto::ReadJournalRequest { id, after: 0 }).await.unwrap().into_inner();
+    let read = client.read_journal(proto::ReadJournalRequest { id: id.clone(), after: 0 }).await.unwrap().into_inner();
     let keys: Vec<_> = read.journal.unwrap().entries.into_iter().map(|entry| entry.key).collect();
     assert_eq!(keys, ["a", "w"]);
+
+    let lease_token = next("grpc-runs").await.1["lease_token"].as_u64().unwrap();
+    let workflow = Some(proto::StartWorkflowRequest {
+        tasks: r#"[{"id": "a", "queue": "grpc-parts"}]"#.into(),
+        ..Default::default()
+    });
+    let spawn = proto::SpawnWorkflowRequest { id: id.clone(), lease_token, key: "c".into(), detached: false, workflow };
+    assert_eq!(client.spawn_workflow(spawn).await.unwrap().into_inner().status(), proto::WorkflowStatus::Running);
+    let link = client.make_stream_link(proto::MakeStreamLinkRequest { id: id.clone(), ttl_ms: None }).await.unwrap();
+    assert!(link.into_inner().url.starts_with("/stream?token="));
+    let unasked = client.make_answer_link(proto::MakeAnswerLinkRequest { id, name: "s".into(), ttl_ms: None }).await;
+    assert_eq!(unasked.unwrap_err().code(), tonic::Code::NotFound);
 }

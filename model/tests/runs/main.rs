@@ -173,7 +173,11 @@ impl Trial {
                     until: until.or(Some(self.reference.now + 90)),
                 },
                 1 => Wait { key: format!("w{}", dice.below(9)), on: On::Signal(format!("s{}", dice.below(2))), until },
-                _ if self.spawned > 0 => Wait { key: format!("c{}", dice.below(self.spawned)), on: On::Child, until },
+                _ if self.spawned > 0 => {
+                    // The newest ones are the likeliest to be under way.
+                    let child = dice.below(self.spawned).max(dice.below(self.spawned));
+                    Wait { key: format!("c{child}"), on: On::Child, until }
+                }
                 _ => continue,
             };
             if waits.iter().all(|other| other.key != wait.key) {
@@ -201,7 +205,7 @@ impl Trial {
 
     fn spawn(&mut self, dice: &mut Dice) {
         if dice.below(4) == 0 {
-            return self.spawn_workflow();
+            self.spawn_workflow();
         }
         let keys: Vec<String> = (0..1 + dice.below(3)).map(|more| format!("c{}", self.spawned + more)).collect();
         self.spawned += keys.len() as u64;

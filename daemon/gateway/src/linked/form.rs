@@ -67,7 +67,10 @@ impl Form {
             is_required: required.iter().any(|one| one == name),
             input: Input::of(member),
         };
-        Self::Members(members.iter().map(field).collect())
+        // The order of members is lost in reading, and that of a list is not.
+        let mut fields: Vec<Field> = members.iter().map(field).collect();
+        fields.sort_by_key(|field| required.iter().position(|one| *one == field.name).unwrap_or(usize::MAX));
+        Self::Members(fields)
     }
 
     /// The answer. Whether it fits the schema is seen when it is sent.

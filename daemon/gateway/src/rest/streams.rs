@@ -4,8 +4,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::extract::State;
-use axum::response::sse::{Event, Sse};
 use axum::response::IntoResponse;
+use axum::response::sse::{Event, Sse};
 use bravo_api::json::{self, EmitAnswer, EmitBody, streamed_text};
 use bravo_api::proto::FollowResponse;
 use bravo_model::{Code, JobId, Refusal};

@@ -49,6 +49,19 @@ async fn a_project_has_as_many_jobs_as_its_quota_says_and_others_any_number() {
 }
 
 #[tokio::test]
+async fn children_of_a_run_count_for_the_quota_of_its_project() {
+    quota("parents", json!({"jobs_max": 2})).await.ok();
+    post("/api/v1/jobs", json!({"queue": "quota-parents", "project_id": "parents"}).to_string()).await.ok();
+    let (id, run) = crate::runs::next("quota-parents").await;
+    let child = |key: &str| json!({"key": key, "job": {"queue": "quotas"}});
+    let jobs = json!({"lease_token": run["lease_token"], "jobs": (["a", "b", "c"].map(child))});
+    assert_eq!(post(&format!("/api/v1/jobs/{id}/children"), jobs.to_string()).await.code(), "rate_limited");
+    let tasks = ["a", "b", "c"].map(|id| json!({"id": id, "queue": "quotas"}));
+    let workflow = json!({"lease_token": run["lease_token"], "key": "w", "workflow": {"tasks": tasks}});
+    assert_eq!(post(&format!("/api/v1/jobs/{id}/workflows"), workflow.to_string()).await.code(), "rate_limited");
+}
+
+#[tokio::test]
 async fn a_projects_payload_bytes_and_its_rate_are_bounded() {
     quota("bytes", json!({"bytes_max": 1_000})).await.ok();
     assert_eq!(enqueue("bytes", 2, &"x".repeat(600)).await.code(), "rate_limited");
