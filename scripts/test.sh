@@ -22,5 +22,7 @@ if command -v npm > /dev/null; then
 else
     echo "client/typescript is left out: it needs Node 20 with npm, from nodejs.org"
 fi
+tests/agents/test.sh
+daemon/gateway/dashboard/test.sh
 python3 deploy/tests
 scripts/package/test.sh
