@@ -1,0 +1,54 @@
+import { useEffect, useRef, useState } from "preact/hooks";
+import { ApiError, get } from "../api/http";
+import { round } from "./refresh";
+
+/** The last answer, and why it is not newer. Both are absent before the first answer. */
+export interface Loaded<T> {
+    data?: T;
+    error?: Error;
+}
+
+/** For what is large, or changes seldom. */
+export const SELDOM_MS = 15_000;
+
+/** Loads now and in each round, one load at a time. `key` names what is loaded; without one nothing is. */
+export function useLoad<T>(key: string | undefined, load: () => Promise<T>, everyMs = 0): Loaded<T> {
+    const [state, setState] = useState<Loaded<T> & { key?: string }>({});
+    const latest = useRef({ load, everyMs });
+    latest.current = { load, everyMs };
+    useEffect(() => {
+        if (key === undefined) return undefined;
+        let [isOver, isBusy, isOutdated] = [false, false, false];
+        let loadedAt = -Infinity;
+        const run = async (isForced: boolean): Promise<void> => {
+            // An answer that was asked for before an action may not show it.
+            isOutdated = isBusy && (isOutdated || isForced);
+            if (isOver || isBusy || (!isForced && performance.now() - loadedAt < latest.current.everyMs)) return;
+            isBusy = true;
+            const loaded: Loaded<T> = await latest.current.load().then(
+                (data) => ({ data }),
+                (error: unknown) => ({ error: error as Error }),
+            );
+            isBusy = false;
+            loadedAt = loaded.error ? -Infinity : performance.now();
+            show(loaded);
+            if (isOutdated) await run(true);
+        };
+        const show = ({ data, error }: Loaded<T>) => {
+            const isGone = error instanceof ApiError && error.status === 404;
+            if (isOver) return;
+            setState((old) => ({ key, error, data: data ?? (old.key === key && !isGone ? old.data : undefined) }));
+        };
+        void run(true);
+        const stop = round.listen(({ isForced }) => void run(isForced));
+        return () => {
+            isOver = true;
+            stop();
+        };
+    }, [key]);
+    return state.key === key ? state : {};
+}
+
+export function useGet<T>(path: string | undefined, everyMs = 0): Loaded<T> {
+    return useLoad(path, () => get<T>(path ?? ""), everyMs);
+}

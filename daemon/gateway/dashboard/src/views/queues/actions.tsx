@@ -1,0 +1,105 @@
+import { path, send } from "../../api/http";
+import type { PurgeAnswer, QueueAnswer, RedriveAnswer } from "../../api/schema";
+import { object } from "../../form/fields";
+import { go, href } from "../../state/route";
+import { Action } from "../../ui/Action";
+import { plural } from "../../ui/format";
+
+export function QueueActions({ queue }: { queue: QueueAnswer }) {
+    const { name, paused, draining, dead, leased } = queue;
+    const waiting = queue.ready + queue.scheduled + queue.blocked;
+    const post = <T,>(verb: string) => send<T>("POST", path`/queues/${name}/${verb}`);
+    const remove = async () => {
+        await send("DELETE", path`/queues/${name}`);
+        go(href(["queues"]));
+        return `Deleted ${name}.`;
+    };
+    return (
+        <>
+            {(paused || draining) && (
+                <Action
+                    label="Resume"
+                    needs="admin-all"
+                    look="primary"
+                    run={() => post("resume").then(() => `Resumed ${name}.`)}
+                />
+            )}
+            {!paused && (
+                <Action
+                    label="Pause"
+                    needs="admin-all"
+                    run={() => post("pause").then(() => `Paused ${name}: workers get none of its jobs.`)}
+                />
+            )}
+            {!draining && (
+                <Action
+                    label="Drain"
+                    needs="admin-all"
+                    ask={{
+                        title: `Drain ${name}?`,
+                        text: "New jobs are refused until you resume it. Existing jobs still run.",
+                    }}
+                    run={() => post("drain").then(() => `${name} refuses new jobs.`)}
+                />
+            )}
+            {dead > 0 && (
+                <Action
+                    label="Redrive"
+                    needs="admin-all"
+                    ask={{ title: `Redrive ${name}?`, text: `Its ${plural(dead, "dead job")} will run again.` }}
+                    run={async () => `Put ${plural((await post<RedriveAnswer>("redrive")).redriven, "job")} back.`}
+                />
+            )}
+            {waiting > 0 && (
+                <Action
+                    label="Purge"
+                    needs="admin-all"
+                    look="danger"
+                    ask={{
+                        title: `Purge ${name}?`,
+                        text: `This removes all waiting jobs for good, ${plural(waiting, "job")} at present. Leased jobs go on.`,
+                    }}
+                    run={async () => `Purged ${plural((await post<PurgeAnswer>("purge")).purged, "job")}.`}
+                />
+            )}
+            {waiting + leased + dead === 0 && (
+                <Action
+                    label="Delete"
+                    needs="admin-all"
+                    look="danger"
+                    ask={{ title: `Delete ${name}?`, text: "Its configuration is lost." }}
+                    run={remove}
+                />
+            )}
+        </>
+    );
+}
+
+const SETTINGS = {
+    max_attempts: { type: "integer", title: "Attempts", minimum: 1 },
+    lease_ms: { type: "integer", title: "Lease in ms" },
+    max_in_flight: { type: "integer", title: "In flight at most" },
+    rate_limit: object({
+        per_second: { type: "number", title: "Leases a second" },
+        burst: { type: "integer", title: "Leases in a burst" },
+    }),
+    retention_ms: { type: "integer", title: "Retention in ms" },
+    dead_letter: { type: "string", title: "Queue for dead letters" },
+};
+
+export function Configure({ queue }: { queue: QueueAnswer }) {
+    // A PUT replaces everything, so what the form does not have is sent as it was read.
+    const others = Object.fromEntries(Object.entries(queue).filter(([name]) => !(name in SETTINGS)));
+    return (
+        <Action<object>
+            label="Configure"
+            needs="admin-all"
+            ask={{ title: `Configure ${queue.name}`, schema: object(SETTINGS), initial: queue }}
+            run={(value) =>
+                send("PUT", path`/queues/${queue.name}`, { ...others, ...value }).then(
+                    () => `Configured ${queue.name}.`,
+                )
+            }
+        />
+    );
+}
