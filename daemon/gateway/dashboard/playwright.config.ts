@@ -1,0 +1,22 @@
+import { defineConfig } from "@playwright/test";
+
+// Tests wait for states and never judge speed, so the limits only end what hangs.
+export default defineConfig({
+    testDir: "test",
+    testIgnore: process.env.BRAVO_UPDATE_DOCS ? [] : "pictures.spec.ts",
+    outputDir: "results",
+    workers: 2,
+    // A second try has new nodes and a new browser. What passes only then is reported as flaky.
+    retries: 1,
+    maxFailures: 5,
+    timeout: 240_000,
+    expect: { timeout: 60_000 },
+    reporter: "list",
+    use: {
+        actionTimeout: 60_000,
+        viewport: { width: 1280, height: 800 },
+        locale: "en-GB",
+        timezoneId: "UTC",
+        launchOptions: { executablePath: process.env.BRAVO_CHROMIUM },
+    },
+});

@@ -1,0 +1,147 @@
+import { readFileSync } from "node:fs";
+import type {
+    ClusterStateAnswer,
+    QueueListAnswer,
+    ScalingAnswer,
+    ScheduleListAnswer,
+    WebhookAnswer,
+} from "../src/api/schema";
+import { expect, test } from "./support/dashboard";
+import { inspect } from "./support/inspect";
+
+test("an artifact is uploaded, downloaded and deleted", async ({ dashboard, page, nodes }) => {
+    await dashboard.open("artifacts?project=files");
+    await dashboard.button("Upload").click();
+    await dashboard.dialog
+        .getByLabel("File")
+        .setInputFiles({ name: "a b.txt", mimeType: "text/plain", buffer: Buffer.from("tea") });
+    await dashboard.button("Upload", dashboard.dialog).click();
+    await dashboard.told("Stored a b.txt.");
+    expect(await nodes.text("GET", "/artifacts/files/a%20b.txt")).toBe("tea");
+    const [download] = await Promise.all([page.waitForEvent("download"), dashboard.button("Download").click()]);
+    expect(readFileSync(await download.path(), "utf8")).toBe("tea");
+    await dashboard.confirm("Delete");
+    await dashboard.shows("There are no such artifacts.");
+});
+
+test("a webhook is added with its secret, disabled, enabled and deleted", async ({ dashboard, nodes }) => {
+    const webhook = () => nodes.call<WebhookAnswer>("GET", "/webhooks/pager?project_id=hooks");
+    await dashboard.open("webhooks?project=hooks");
+    await dashboard.confirm("Add", { Name: "pager", URL: `${nodes.url}/health`, Events: "job.dead, workflow.*" });
+    await expect(dashboard.dialog).toContainText("whsec_");
+    await dashboard.button("Done", dashboard.dialog).click();
+    await dashboard.confirm("Disable");
+    await expect.poll(webhook).toMatchObject({ disabled: true, events: ["job.dead", "workflow.*"] });
+    await dashboard.button("Enable").click();
+    await expect.poll(webhook).toMatchObject({ disabled: false });
+    await dashboard.confirm("Delete");
+    await dashboard.shows("This project has no webhook.");
+});
+
+test("a policy is set, and the decision that follows is listed", async ({ dashboard, nodes }) => {
+    await nodes.call("PUT", "/scaling/painters", { min: 1, max: 9 });
+    await dashboard.open("scaling/painters");
+    await dashboard.confirm("Set policy", { "At least": "4" });
+    await expect(dashboard.card("Decisions").locator("[data-label=Needed]").first()).toHaveText("4");
+    expect(await nodes.call<ScalingAnswer>("GET", "/scaling/painters")).toMatchObject({ min: 4, max: 9 });
+});
+
+test("a worker is listed with what it holds, and charts follow the queue", async ({ dashboard, work }) => {
+    await work.enqueue("kilns");
+    await work.lease("kilns");
+    await dashboard.open("workers");
+    await expect(dashboard.row("kilns-1")).toContainText("of 4");
+    await dashboard.row("kilns-1").getByRole("link", { name: "kilns" }).click();
+    await expect(dashboard.card("Load")).toContainText("Ready 0In flight 1");
+    await work.enqueue("kilns");
+    await expect(dashboard.card("Load")).toContainText("Ready 1In flight 1");
+});
+
+test("the keyboard reaches views, ids and dialogs, and gets its place back", async ({ dashboard, page, work }) => {
+    const id = await work.enqueue("typists");
+    await dashboard.open("cluster");
+    await dashboard.shows("Node 1");
+    const heading = page.getByRole("heading", { level: 1 });
+    await page.keyboard.press("/");
+    await expect(page.getByRole("combobox")).toBeFocused();
+    await inspect(page, "search");
+    await page.keyboard.press("ArrowDown");
+    await page.keyboard.press("Enter");
+    await expect(heading).toHaveText("Inbox");
+    await page.keyboard.press("Control+k");
+    await page.getByRole("combobox").pressSequentially(id);
+    await page.keyboard.press("Enter");
+    await expect(dashboard.state).toHaveText("ready");
+    for (const key of ["Tab", "Tab", "Tab", "Enter"]) await page.keyboard.press(key);
+    await expect(dashboard.dialog).toContainText(`Cancel ${id}?`);
+    await expect(dashboard.button("Back", dashboard.dialog)).toBeFocused();
+    await page.keyboard.press("Escape");
+    await expect(dashboard.dialog).toHaveCount(0);
+    await expect(dashboard.button("Cancel")).toBeFocused();
+});
+
+test("a phone has a menu, and the chosen theme is kept", async ({ dashboard, page }) => {
+    await page.setViewportSize({ width: 390, height: 844 });
+    await dashboard.open("keys");
+    await page.getByRole("button", { name: "Menu" }).click();
+    await page.getByRole("navigation").getByRole("link", { name: "Cluster" }).click();
+    await expect(page.getByRole("heading", { name: "Cluster" })).toBeVisible();
+    await page.getByRole("button", { name: "Switch between dark and light" }).click();
+    await page.reload();
+    await expect(page.locator("html")).toHaveCSS("background-color", "rgb(13, 16, 23)");
+});
+
+test("what is absent and a node that is silent are told, and the view recovers", async ({
+    dashboard,
+    page,
+    context,
+}) => {
+    dashboard.expected.push(/404.*j0-999999/, /net::ERR_/);
+    await dashboard.open("jobs/j0-999999");
+    await expect(page.getByRole("main").locator(".notice.bad")).toContainText(/job/i);
+    await dashboard.open("cluster");
+    await dashboard.shows("Node 1");
+    await expect(page.getByRole("banner")).toContainText("Live");
+    await context.setOffline(true);
+    await expect(page.getByRole("alert")).toContainText("This node does not answer.");
+    await dashboard.shows("Node 1");
+    await context.setOffline(false);
+    await expect(page.getByText("This node does not answer.")).toHaveCount(0);
+});
+
+// These nodes share one process and cannot fail alone, so the troubles are written into their answers.
+test("the overview names nodes that are down or lag, open breakers and late schedules", async ({
+    dashboard,
+    page,
+    nodes,
+}) => {
+    await nodes.call("PUT", "/queues/ovens", {});
+    await nodes.call("PUT", "/schedules/bake", { cron: "0 0 29 2 *", job: { queue: "ovens" } });
+    const answer = (path: string, json: unknown) =>
+        page.route(
+            (url) => url.pathname === `/api/v1${path}`,
+            (route) => route.fulfill({ json }),
+        );
+    const cluster = await nodes.call<ClusterStateAnswer>("GET", "/cluster");
+    for (const node of cluster.nodes) node.state = node.id === 3 ? "down" : "up";
+    for (const member of cluster.meta?.members ?? []) member.lag = member.node === 2 ? 5_000 : 0;
+    await answer("/cluster", cluster);
+    const queues = await nodes.call<QueueListAnswer>("GET", "/queues?consistency=linearizable");
+    await answer("/queues", {
+        ...queues,
+        queues: queues.queues.filter(({ name }) => name === "ovens").map((queue) => ({ ...queue, breaker: "open" })),
+    });
+    const schedules = await nodes.call<ScheduleListAnswer>("GET", "/schedules?consistency=linearizable");
+    for (const schedule of schedules.schedules)
+        schedule.next_run_at = new Date(Date.parse(schedules.as_of) - 120_000).toISOString();
+    await answer("/schedules", schedules);
+    await dashboard.open("overview");
+    for (const text of [
+        "Node 3 is down",
+        "Node 2 is 5,000 entries behind",
+        "The breaker of ovens is open",
+        "The schedule bake is 2 min late",
+    ]) {
+        await expect(dashboard.card("Needs attention")).toContainText(text);
+    }
+});

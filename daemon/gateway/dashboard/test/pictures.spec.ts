@@ -1,0 +1,31 @@
+import { test } from "./support/dashboard";
+import { openShop } from "./support/shop";
+
+// The pictures need nodes on which no other test has left anything.
+test.use({ group: "pictures" });
+
+test("the manual's pictures are taken", async ({ dashboard, page, nodes, work }) => {
+    const shop = await openShop(nodes);
+    const picture = (name: string) => page.screenshot({ path: `${process.env.BRAVO_PICTURES ?? "."}/${name}.png` });
+    await dashboard.open("overview");
+    // The charts show what happens while the page is open.
+    for (let second = 0; second < 60; second++) {
+        const jobs = Array.from({ length: Math.round(40 + 25 * Math.sin(second / 6)) }, () => ({
+            queue: "thumbnails",
+            project_id: "shop",
+        }));
+        await nodes.call("POST", "/jobs", { jobs });
+        await work.succeedMany("thumbnails", 48);
+        await page.waitForTimeout(900);
+    }
+    await picture("overview");
+    await page.emulateMedia({ colorScheme: "dark" });
+    await dashboard.open(`workflows/${shop.order}`);
+    await dashboard.shows("No worker for its queue");
+    await picture("workflow");
+    await page.emulateMedia({ colorScheme: "light" });
+    await page.setViewportSize({ width: 390, height: 720 });
+    await dashboard.open("inbox");
+    await dashboard.shows("Refund order 4698?");
+    await picture("inbox");
+});
