@@ -16,7 +16,7 @@ async fn folder(test: &str) -> PathBuf {
     std::fs::create_dir_all(&folder).unwrap();
     // A shell writes them: a file that this process had open for writing while another test forked could not be run.
     let make = r#"for name in python3 npx cargo; do printf '%s\n' '#!/bin/sh' "$1" > $name; chmod +x $name; done"#;
-    let script = r#"[ -e works ] && stay=600; echo "${0##*/} $* $BRAVO_SERVER $BRAVO_API_KEY"; exec sleep ${stay:-0}"#;
+    let script = r#"[ -e works ] && stay=600; echo "${0##*/} $* $BRAVO_SERVER $BRAVO_API_KEY"; sleep ${stay:-0}; exit"#;
     let made = Command::new("sh").args(["-c", make, "sh", script]).current_dir(&folder).status().await;
     assert!(made.unwrap().success());
     folder
@@ -68,6 +68,20 @@ async fn a_rust_worker_starts_anew_after_a_change_whether_it_ran_or_had_ended() 
         save(&folder, "src/main.rs", text);
         assert_eq!(within(starts.next_line()).await.unwrap(), started);
     }
+    signal(&child);
+    assert!(within(child.wait()).await.unwrap().success());
+    assert_eq!(within(starts.next_line()).await.unwrap(), None, "no worker is left that could write");
+    std::fs::remove_dir_all(folder).unwrap();
+}
+
+#[tokio::test]
+async fn a_signal_reaches_the_worker_below_npx() {
+    let (cluster, folder) = (TestCluster::start().await.unwrap(), folder("signal").await);
+    save(&folder, "a.js", "");
+    save(&folder, "works", "");
+    let mut child = dev(&folder, cluster.url(), "a.js");
+    let mut starts = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert!(within(starts.next_line()).await.unwrap().is_some());
     signal(&child);
     assert!(within(child.wait()).await.unwrap().success());
     assert_eq!(within(starts.next_line()).await.unwrap(), None, "no worker is left that could write");

@@ -1,15 +1,16 @@
 //! `bravo dev`: a worker that starts anew when its code changes.
 //!
-//! The libraries for Python and TypeScript watch their files themselves, so this program becomes theirs. For Rust it stays,
-//! and watches.
+//! The libraries for Python and TypeScript watch their files themselves. For Rust this program does.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bravo_client::Error;
+use rustix::process::{Pid, test_kill_process_group};
+use tokio::process::Child;
 
 use crate::exit::Failure;
 use crate::global::Global;
@@ -50,11 +51,18 @@ pub(crate) async fn run(Args { file }: Args, global: &Global) -> Result<(), Fail
     check_node(global).await?;
     let mut command = Command::new(program);
     command.args(arguments).arg(&file).envs(global.variables());
-    if !is_rust {
+    if program == "python3" {
+        // It takes this program's place, and so has the terminal for a debugger.
         return Err(not_started(program, &command.exec()));
     }
+    // Neither npx nor cargo hands a signal on to all that it starts, so signals go to a group. A group that is not the
+    // terminal's would be stopped by a read of stdin.
+    command.process_group(0).stdin(Stdio::null());
+    if !is_rust {
+        return run_once(command.into()).await;
+    }
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    restart_on_change(command, folder).await
+    restart_on_change(command.into(), folder).await
 }
 
 /// A worker would wait for a node for ever, and whoever tries Bravo for the first time has not started one.
@@ -68,11 +76,22 @@ async fn check_node(global: &Global) -> Result<(), Failure> {
     }
 }
 
-/// Runs the command until a signal comes, and anew after each change of the folder's sources.
-async fn restart_on_change(mut command: Command, folder: &Path) -> Result<(), Failure> {
-    // A group of its own has the compiler in it too. Outside of the terminal's group, a read of stdin would stop it.
-    command.process_group(0).stdin(Stdio::null());
-    let mut command = tokio::process::Command::from(command);
+/// Runs npx until it ends, or a signal comes.
+async fn run_once(mut command: tokio::process::Command) -> Result<(), Failure> {
+    let (mut signals, guard) = (Signals::listen()?, Guard::start(KILL_AFTER));
+    let mut child = command.spawn().map_err(|error| not_started("npx", &error))?;
+    let group = Group::new(child.id(), guard);
+    tokio::select! {
+        () = signals.next() => end(group, child).await,
+        status = child.wait() => if !status.is_ok_and(|status| status.success()) {
+            return Err(Failure::No("the worker has failed".into()));
+        },
+    }
+    Ok(())
+}
+
+/// Runs cargo until a signal comes, and anew after each change of the folder's sources.
+async fn restart_on_change(mut command: tokio::process::Command, folder: &Path) -> Result<(), Failure> {
     let (mut signals, guard) = (Signals::listen()?, Guard::start(KILL_AFTER));
     loop {
         let known = sources(folder);
@@ -90,12 +109,22 @@ async fn restart_on_change(mut command: Command, folder: &Path) -> Result<(), Fa
             }
         };
         if let Some(group) = group {
-            drop(group.end(child.wait(), KILL_AFTER).await);
+            end(group, child).await;
         }
         if is_stopped {
             return Ok(());
         }
         eprintln!("bravo: a file has changed");
+    }
+}
+
+/// Ends a group. Its leader may be gone at once, while the worker below it still gives its jobs back.
+async fn end(group: Group, mut child: Child) {
+    let leader = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+    drop(group.end(child.wait(), KILL_AFTER).await);
+    let until = Instant::now() + KILL_AFTER;
+    while leader.is_some_and(|leader| test_kill_process_group(leader).is_ok()) && Instant::now() < until {
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
