@@ -109,12 +109,24 @@ class Nodes:
         """The node that leads the runs."""
         return int(until("a leader", lambda: self.call("GET", "/cluster")["partitions"][0]["leader"]))
 
-    def call(self, method: str, path: str, body: object = None) -> Any:
-        """The answer to a call of the REST interface, which is safely repeated until a node gives one."""
+    def make_key(self, project: str) -> str:
+        """A key for workers of a project. When this returns, each node has it, and all that was set before."""
+        body = {"name": project, "project_id": project, "roles": ["enqueue", "work", "read"]}
+        # The answer to a call that was repeated does not have the secret.
+        made = until("a key", lambda: key if (key := self.call("POST", "/keys", body)).get("key") else None)
+
+        def has_it(id: int) -> bool:
+            return any(key["id"] == made["id"] for key in self.call("GET", "/keys", at=id)["keys"])
+
+        until("all nodes to have the key", lambda: all(map(has_it, self.urls)))
+        return str(made["key"])
+
+    def call(self, method: str, path: str, body: object = None, *, at: int | None = None) -> Any:
+        """The answer to a call of the REST interface, which is safely repeated until this or any node gives one."""
         headers = {"idempotency-key": str(uuid.uuid4())} if method == "POST" else {}
 
         def answered() -> httpx.Response | None:
-            url = f"{self.urls[random.choice(list(self._running))]}/api/v1{path}"
+            url = f"{self.urls[at or random.choice(list(self._running))]}/api/v1{path}"
             try:
                 answer = self._http.request(method, url, json=body, headers=headers)
             except httpx.TransportError:

@@ -32,8 +32,7 @@ class Team:
         self.language = language
         self.provider = Provider()
         self._nodes = nodes
-        key = {"name": language, "project_id": language, "roles": ["enqueue", "work", "read"]}
-        self._key: str = nodes.call("POST", "/keys", key)["key"]
+        self._key = nodes.make_key(language)
         self._worker: subprocess.Popen[bytes] | None = None
         self._journaled: list[set[str]] = []
         """For each worker, the answers that journals had before it was started."""
@@ -68,17 +67,17 @@ class Team:
 
     def start(self, topic: str) -> str:
         """The id of a new run."""
-        job = {"queue": "report", "payload": [topic], "project_id": self.language}
+        job = {"queue": "report", "payload": [topic], "project_id": self.language, "max_attempts": 1_000}
         return str(self._nodes.call("POST", "/jobs", {"jobs": [job]})["jobs"][0]["id"])
-
-    def asks(self, run: str) -> bool:
-        """Whether the run waits for its answer."""
-        questions = self._nodes.call("GET", f"/questions?project_id={self.language}")["questions"]
-        return any(question["job_id"] == run for question in questions)
 
     def await_question(self, run: str) -> None:
         """Returns when the run waits for its answer."""
-        until(f"the question of {run} in {self.language}", lambda: self.asks(run))
+
+        def asks() -> bool:
+            questions = self._nodes.call("GET", f"/questions?project_id={self.language}")["questions"]
+            return any(question["job_id"] == run for question in questions)
+
+        until(f"the question of {run} in {self.language}", asks)
 
     def answer(self, run: str) -> None:
         """Lets the run publish."""

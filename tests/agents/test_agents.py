@@ -132,7 +132,7 @@ def test_a_week_is_skipped(nodes: Nodes, teams: list[Team]) -> None:
         team.answer(run)
     for team, run in answered.items():
         team.check(run, "tea", prompts("tea"))
-        assert team.asks(forgotten[team]), "the week is not over"
+        team.await_question(forgotten[team])
     skip_to(8)
     for team, run in forgotten.items():
         team.check(run, "rice", prompts("rice")[:BEFORE_QUESTION], "rejected")
