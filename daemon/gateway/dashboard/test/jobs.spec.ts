@@ -8,8 +8,8 @@ test("a queue is paused, drained, configured, purged and deleted, and asks befor
     nodes,
     work,
 }) => {
-    // The view may read the queue once more when it is gone.
-    dashboard.expected.push(/404.*queues\/letters/);
+    // The view may read the queue, or why its job waits, once more when they are gone.
+    dashboard.expected.push(/404.*(queues\/letters|\/why$)/);
     const queue = () => nodes.call<QueueAnswer>("GET", "/queues/letters");
     await nodes.call("PUT", "/queues/letters", { concurrency_per_key: 3 });
     await work.enqueue("letters");

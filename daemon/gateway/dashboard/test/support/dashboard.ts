@@ -9,8 +9,13 @@ export { expect };
 
 /** The dashboard, as its user sees it. */
 export class Dashboard {
-    /** The browser logs each refusal as an error. A cluster may answer with these while it changes leaders. */
-    readonly expected = [/status of (429|503|504)/];
+    /** The browser logs each refusal as an error. These are no fault of the page, and depend on timing. */
+    readonly expected = [
+        // The cluster changes leaders, or the machine its network interfaces.
+        /status of (429|503|504)|ERR_NETWORK_CHANGED/,
+        // A type of agents has no history yet.
+        /status of 404.*\/scaling\/.*\/history$/,
+    ];
 
     constructor(
         readonly page: Page,
