@@ -8,7 +8,8 @@ target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 git ls-files -z --cached --others --exclude-standard | tar --create --null --files-from - | tar --extract --directory "$work"
-rm -r "$work"/client/{src/bin,examples,tests}
+# Examples that came later stay, since the manifest names them.
+rm -r "$work"/client/{src/bin,examples/agents,examples/overload,tests}
 git archive "$commit" client/src/bin client/examples client/tests | tar --extract --directory "$work"
 cargo check --quiet --manifest-path "$work/Cargo.toml" --target-dir "$target" --package bravo-client --all-targets
 echo "what was written against the library of $commit compiles"

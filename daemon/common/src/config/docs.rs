@@ -108,6 +108,7 @@ mod tests {
         });
         config.advertise = crate::config::Advertise { public: Some("a:1".into()), peer: Some("a:1".into()) };
         config.auth.admin_key_file = file();
+        config.links.base_url = Some("https://a".into());
         config.scaling.systemd_bus = Some("a".into());
         config.schedules.timezone_dir = file();
         let (text, path) = (Some("a".to_owned()), Some("a".into()));

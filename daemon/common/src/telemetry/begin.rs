@@ -57,6 +57,7 @@ const KNOWN: &[(&str, &[Values])] = &[
             ("served_by", &["replica", "leader"]),
         ],
     ),
+    (metric::RUN_OPERATIONS, &[("operation", &["entry", "park", "child", "signal", "answer"])]),
     (metric::SCALING_DECISIONS, &[("by", &["forecast", "fallback"])]),
     (metric::SCALING_FAILURES, &[("actuator", &["process", "systemd", "kubernetes", "command"])]),
     (
