@@ -82,6 +82,8 @@ pub(crate) struct App {
     pub(crate) in_flight: Arc<Semaphore>,
     /// Lease calls that wait.
     pub(crate) waiting: Arc<Semaphore>,
+    /// Streams of those who came with a link, apart from these: strangers must not take the places of workers.
+    waiting_linked: Arc<Semaphore>,
     /// Bytes of bodies held.
     pub(crate) bodies: Budget,
     /// The node is about to take its leave, and says so to those who ask whether it is ready.
@@ -121,6 +123,7 @@ impl App {
             definitions: Definitions::new(config.queues.must_exist),
             in_flight: Arc::new(Semaphore::new(limits.requests_in_flight_max as usize)),
             waiting: Arc::new(Semaphore::new(limits.waiting_leases_max as usize)),
+            waiting_linked: Arc::new(Semaphore::new(limits.waiting_leases_max as usize)),
             bodies: Budget::default(),
             leaves: AtomicBool::new(false),
             drain: CancellationToken::new(),
@@ -145,8 +148,9 @@ impl App {
     }
 
     /// A place among the calls that wait, for as long as it is held.
-    pub(crate) fn place_to_wait(&self) -> Result<OwnedSemaphorePermit, Refusal> {
-        self.waiting.clone().try_acquire_owned().map_err(|_| {
+    pub(crate) fn place_to_wait(&self, caller: &Caller) -> Result<OwnedSemaphorePermit, Refusal> {
+        let places = if caller.has_link() { &self.waiting_linked } else { &self.waiting };
+        places.clone().try_acquire_owned().map_err(|_| {
             RequestShed { reason: "limits.waiting_leases_max" }.emit();
             Refusal::retry_after(Code::Shed, "as many calls wait at this node as may", 1_000)
         })

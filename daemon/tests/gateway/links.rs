@@ -83,6 +83,18 @@ async fn a_link_allows_one_thing_for_its_time_and_is_made_of_ones_own_runs_alone
 }
 
 #[tokio::test]
+async fn streams_that_a_link_opens_take_no_places_of_workers() {
+    let (node, _) = own_node(|config| config.limits.waiting_leases_max = 1).await;
+    let ask = async |path: &str, body: &'static str| call_at(node, Method::POST, path, &[], body).await;
+    let id = ask("/api/v1/jobs", r#"{"queue": "watched"}"#).await.ok()["jobs"][0]["id"].take();
+    let link = ask(&format!("/api/v1/jobs/{}/stream/link", id.as_str().unwrap()), "").await.ok();
+    let url = link["url"].as_str().unwrap();
+    let _open = crate::events::Stream::at(node, url, None).await;
+    assert_eq!(call_at(node, Method::GET, url, &[], "").await.code(), "shed");
+    assert_eq!(ask("/api/v1/queues/empty/lease", r#"{"wait_ms": 50}"#).await.ok()["jobs"], json!([]));
+}
+
+#[tokio::test]
 async fn pages_of_allowed_sites_follow_a_stream_without_the_key_that_all_else_needs() {
     let key = bravo_api::keys::generate();
     let file = tempfile::NamedTempFile::new().unwrap();

@@ -103,6 +103,8 @@ async fn who_may_not_start_workflows_is_offered_no_template_and_starts_none() {
 async fn what_is_no_message_of_the_protocol_is_refused_by_its_codes() {
     let code = |answer: Answer| (answer.status.as_u16(), answer.json()["error"]["code"].as_i64().unwrap());
     assert_eq!(code(post("/mcp", "{").await), (400, -32_700));
+    let token = json!({"_meta": {"progressToken": "t".repeat(300)}});
+    assert_eq!(code(post("/mcp", request("ping", token)).await), (400, -32_600));
     assert_eq!(code(post("/mcp", "[]").await), (400, -32_600));
     assert_eq!(code(post("/mcp", request("resources/list", json!({}))).await), (200, -32_601));
     assert_eq!(code(post("/mcp", request("tools/call", json!({"name": "mcp-none"}))).await), (200, -32_602));

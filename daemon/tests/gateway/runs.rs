@@ -120,6 +120,16 @@ async fn a_dead_run_is_tried_again_from_a_step_on() {
     let retry = async |body: &'static str| post(&format!("/api/v1/jobs/{id}/retry"), body).await;
     assert_eq!(retry(r#"{"from":"nowhere"}"#).await.code(), "not_found");
     assert_eq!(retry(r#"{"form":"b"}"#).await.status, StatusCode::BAD_REQUEST);
+    let path = format!("/api/v1/jobs/{id}/retry");
+    assert_eq!(post(&format!("{path}?from=b"), "").await.code(), "invalid_argument", "it would not be heeded");
+    let form = [("content-type", "application/x-www-form-urlencoded")];
+    assert_eq!(
+        call_at(nodes()[0], Method::POST, &path, &form, "").await.ok()["state"],
+        "ready",
+        "as `curl -d ''` sends"
+    );
+    let (_, job) = next("from").await;
+    post("/api/v1/jobs/nack", json!({"nacks": [under(&job, json!({"dead": true}))]}).to_string()).await.ok();
     assert_eq!(retry(r#"{"from":"b"}"#).await.ok()["state"], "ready");
     assert_eq!(keys(&next("from").await.1["journal"]), ["a"]);
 }
@@ -170,7 +180,8 @@ async fn a_workflow_is_the_child_of_a_run_and_a_run_is_its_task() {
     assert_eq!(next("outer").await.1["journal"]["entries"][0]["value"], json!({"inner": 7}));
     let metrics = get("/metrics").await.text;
     for operation in ["entry", "park", "child", "signal"] {
-        assert!(metrics.contains(&format!("bravo_run_operations_total{{operation=\"{operation}\"}}")), "{operation}");
+        let line = format!("bravo_run_operations_total{{operation=\"{operation}\"}} ");
+        assert!(metrics.contains(&line) && !metrics.contains(&format!("{line}0\n")), "{operation}");
     }
 }
 

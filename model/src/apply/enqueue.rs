@@ -320,6 +320,7 @@ mod tests {
     #[test]
     fn a_key_may_hold_for_as_long_as_its_job_is_kept() {
         let mut world = World::new();
+        world.raise(crate::rules::RUNS);
         let add = |world: &mut World| {
             world.add(|job| (job.unique_key, job.unique_for_ms) = (Some("k".into()), Some(super::UNIQUE_WHILE_KEPT)))
         };

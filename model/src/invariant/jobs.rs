@@ -127,7 +127,7 @@ pub(super) fn usage_is_counted(census: &Census) -> Vec<String> {
     }
     for (seq, run) in census.runs() {
         let Some(job) = census.jobs.get(&seq) else { continue };
-        expected.entry(table::of_project(tag::USAGE, &job.project)).or_default().bytes += run.bytes;
+        expected.entry(table::of_project(tag::USAGE, &job.project)).or_default().bytes += run.bytes + run.signal_bytes;
     }
     expected.retain(|_, usage| *usage != Usage::default());
     let found = census.table(tag::USAGE).into_iter();

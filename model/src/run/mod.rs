@@ -42,6 +42,8 @@ pub struct Run {
     pub last_signal: u32,
     /// Signals that no wait took yet.
     pub signals: u32,
+    /// Their bytes.
+    pub signal_bytes: u64,
     /// The lease under which the journal grew last: a worker that is lost after that costs no attempt.
     pub grew_by: u64,
     /// It has no worker, since nothing of what it waits for is there.

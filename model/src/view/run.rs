@@ -102,10 +102,6 @@ pub fn question(rows: &impl Read, seq: u64, name: &str, number: Option<u32>) -> 
     let is_meant = |wait: &Wait| {
         matches!(&wait.on, On::Signal(signal) if signal == name) && number.is_none_or(|number| number == wait.number)
     };
-    // Spares plain signals the walk through all waits.
-    if !rows.contains(&table::run::named(tag::ASKED, seq, name)) {
-        return None;
-    }
     let wait = waits(rows, seq).into_iter().find(is_meant).filter(|wait| wait.question.is_some())?;
     let job = job(rows, seq)?;
     Some(OpenQuestion { place: Vec::new(), seq, project: job.project, queue: job.queue, wait })

@@ -27,11 +27,13 @@ use super::trust::Shown;
 pub(crate) const KEY_EVERY: Duration = Duration::from_secs(1);
 /// Who nobody knows.
 const ANONYMOUS: &str = "anonymous";
+/// Stands before the maker of a link, for whoever comes with it.
+const LINKED: &str = "link:";
 
 /// Who a request is from.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
-    /// As the audit log names it: `key:<id>`, `cert:<name>` or `anonymous`.
+    /// As the audit log names it: `key:<id>`, `cert:<name>` or `anonymous`, perhaps behind `link:`.
     pub(crate) actor: Arc<str>,
     /// The project that it is bound to; none: it may see all.
     pub(crate) project: Option<Name>,
@@ -47,6 +49,16 @@ impl Caller {
     /// Where nobody needs to say who they are, anybody may do anything.
     pub(crate) fn anybody() -> Self {
         Self { actor: ANONYMOUS.into(), project: None, roles: Roles::ADMIN, key: None, certificate: None }
+    }
+
+    /// Somebody with a signed link, which this actor made, to something of a project. It has no role.
+    pub(crate) fn linked(maker: &str, project: Name) -> Self {
+        let actor = format!("{LINKED}{maker}").into();
+        Self { actor, project: Some(project), roles: Roles::default(), key: None, certificate: None }
+    }
+
+    pub(crate) fn has_link(&self) -> bool {
+        self.actor.starts_with(LINKED)
     }
 
     /// Under what its requests are counted, if it said who it is.

@@ -18,7 +18,7 @@ use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::rpc::{self, Failure, Params};
+use super::rpc::{self, Failure, Params, Tag};
 use super::tools::{self, INPUT, RESULT};
 use crate::app::App;
 use crate::call::{Call, hash};
@@ -32,24 +32,19 @@ const WAIT: Duration = Duration::from_secs(50);
 /// Bytes of the results in one answer; no model reads more.
 const RESULTS_BYTES_MAX: usize = 1 << 20;
 
-/// Bytes of the token by which a caller knows the progress of its call.
-const TOKEN_BYTES_MAX: usize = 256;
-
 /// Answers `tools/call`: as a stream if the caller wants to hear of progress.
 pub(super) async fn serve(app: Arc<App>, call: Call, in_flight: &InFlight, id: Value, params: Params) -> Response {
-    let name = params.name.unwrap_or_default();
-    let arguments = params.arguments.unwrap_or_else(|| RawJson("{}".into()));
+    // What else the request had is not held while the call waits.
+    let Params { name, arguments, meta, .. } = { params };
+    let (name, arguments) = (name.unwrap_or_default(), arguments.unwrap_or_else(|| RawJson("{}".into())));
     let workflow = match begin(&app, &call, &name, arguments).await {
         Ok(Some(workflow)) => workflow,
         Ok(None) => return Failure::params(format!("there is no tool {name:?}")).answer(&id),
         Err(refusal) => return rpc::answer(&id, &ToolResult::refused(&refusal)),
     };
     in_flight.leave();
-    // It is sent again with each event.
-    let is_short =
-        |token: &&Value| token.is_number() || token.as_str().is_some_and(|text| text.len() <= TOKEN_BYTES_MAX);
-    let token = params.meta.get("progressToken").filter(is_short).cloned();
-    let follow = token.and_then(|token| Some((token, Follow::start(&app, &call.caller, workflow, 0).ok()?)));
+    let follow =
+        meta.progress_token.and_then(|Tag(token)| Some((token, Follow::start(&app, &call.caller, workflow, 0).ok()?)));
     let Some((token, follow)) = follow else {
         // Without a place to wait the caller hears at once how the workflow stands.
         let _ = ends::of_workflow(&app, &call, workflow, WAIT).await;

@@ -21,7 +21,7 @@ use crate::body::Taken;
 use crate::call::Call;
 use crate::front::InFlight;
 use crate::paths;
-use rpc::{Failure, Message};
+use rpc::{Failure, Message, Tag};
 
 /// The versions in which each request stands for itself.
 const STATELESS: [&str; 1] = ["2026-07-28"];
@@ -48,7 +48,7 @@ async fn serve(
     };
     drop(body);
     // Notifications, and answers to requests that this server never makes.
-    let (Some(id), Some(method)) = (message.id.clone(), message.method.as_deref()) else {
+    let (Some(Tag(id)), Some(method)) = (message.id, message.method.as_deref()) else {
         return StatusCode::ACCEPTED.into_response();
     };
     let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 #[derive(Deserialize)]
 pub(super) struct Message {
     jsonrpc: String,
-    pub(super) id: Option<Value>,
+    pub(super) id: Option<Tag>,
     pub(super) method: Option<String>,
     #[serde(default)]
     pub(super) params: Params,
@@ -28,7 +28,31 @@ pub(super) struct Params {
     /// As it was written, so that numbers of any size stay what they are.
     pub(super) arguments: Option<RawJson>,
     #[serde(rename = "_meta")]
-    pub(super) meta: Value,
+    pub(super) meta: Meta,
+}
+
+/// What a request says about itself.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Meta {
+    pub(super) progress_token: Option<Tag>,
+}
+
+/// What a caller knows its request, or the progress of it, by. It is held while the call waits and sent again with each
+/// event, so it is short.
+#[derive(Deserialize)]
+#[serde(try_from = "RawJson")]
+pub(super) struct Tag(pub(super) Value);
+
+impl TryFrom<RawJson> for Tag {
+    type Error = &'static str;
+
+    fn try_from(RawJson(text): RawJson) -> Result<Self, Self::Error> {
+        let value =
+            Some(text).filter(|text| text.len() <= 256).and_then(|text| serde_json::from_slice::<Value>(&text).ok());
+        let value = value.filter(|value| value.is_number() || value.is_string());
+        value.map(Self).ok_or("an id or a progress token is a number or a string of up to 256 bytes")
+    }
 }
 
 impl Message {

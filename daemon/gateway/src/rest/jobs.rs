@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::State;
+use axum::body::HttpBody;
+use axum::extract::{FromRequest, Request, State};
 use bravo_api::convert::reads;
 use bravo_api::json::{
     self, EnqueueAnswer, EnqueueBody, JobAnswer, JobListAnswer, JobStateAnswer, RetryBody, WhyAnswer,
@@ -102,8 +103,15 @@ pub(super) async fn cancel(State(app): State<Arc<App>>, call: Call, Job(id): Job
     request_body = Option<RetryBody>,
     responses((status = 200, description = "Where it stands.", body = JobStateAnswer)),
 )]
-pub(super) async fn retry(State(app): State<Arc<App>>, call: Call, Job(id): Job, body: Taken) -> Answered {
-    let from = json::parse::<Option<RetryBody>>(&body.bytes)?.and_then(|body| body.from);
+pub(super) async fn retry(State(app): State<Arc<App>>, call: Call, Job(id): Job, request: Request) -> Answered {
+    super::refuse_query(request.uri())?;
+    // Clients give an empty body any type.
+    let from = if request.body().is_end_stream() {
+        None
+    } else {
+        let body = Taken::from_request(request, &app).await?;
+        json::parse::<Option<RetryBody>>(&body.bytes)?.and_then(|body| body.from)
+    };
     problem::ok(&JobStateAnswer::from(service::jobs::retry(&app, &call, id, from).await?))
 }
 

@@ -174,11 +174,7 @@ async fn guard(State(app): State<Arc<App>>, request: Request, next: Next) -> Res
 
 /// Refuses what a call says that has nothing to say: its caller means something that will not happen.
 async fn says_nothing(State(app): State<Arc<App>>, request: Request, next: Next) -> Result<Response, Refused> {
-    let unknown =
-        |what: &str| Refusal::new(Code::InvalidArgument, format!("{what}: unknown field, this call takes none"));
-    if let Some(query) = request.uri().query().filter(|query| !query.is_empty()) {
-        return Err(unknown(query.split('=').next().unwrap_or_default()).into());
-    }
+    refuse_query(request.uri())?;
     if request.body().is_end_stream() {
         return Ok(next.run(request).await);
     }
@@ -190,6 +186,17 @@ async fn says_nothing(State(app): State<Arc<App>>, request: Request, next: Next)
         Some(field) => Err(unknown(field).into()),
         None => Ok(next.run(Request::from_parts(parts, Body::empty())).await),
     }
+}
+
+fn refuse_query(uri: &Uri) -> Result<(), Refusal> {
+    match uri.query().filter(|query| !query.is_empty()) {
+        Some(query) => Err(unknown(query.split('=').next().unwrap_or_default())),
+        None => Ok(()),
+    }
+}
+
+fn unknown(field: &str) -> Refusal {
+    Refusal::new(Code::InvalidArgument, format!("{field}: unknown field, this call takes none"))
 }
 
 /// Ends a call when its caller stops waiting. Lease calls see to that themselves, and those that carry an

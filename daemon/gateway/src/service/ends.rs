@@ -34,7 +34,7 @@ async fn wait(
     longest: Duration,
     is_over: impl Fn(&Replica) -> bool,
 ) -> Result<(), Refusal> {
-    let _place = app.place_to_wait()?;
+    let _place = app.place_to_wait(&call.caller)?;
     let Some(group) = app.cluster.group(group) else { return Ok(()) };
     let left = call.deadline.saturating_duration_since(Instant::now());
     let until = tokio::time::Instant::now() + longest.min(left - MARGIN.min(left / 4));

@@ -33,7 +33,7 @@ pub(crate) struct Follow {
 impl Follow {
     /// From the event after a number on. Streams take a place among the calls that wait.
     pub(crate) fn start(app: &Arc<App>, caller: &Caller, id: WorkflowId, after: u32) -> Result<Self, Refusal> {
-        let place = app.place_to_wait()?;
+        let place = app.place_to_wait(caller)?;
         let since = tokio::time::Instant::now();
         Ok(Self {
             app: app.clone(),

@@ -11,7 +11,7 @@ use bravo_cluster::{Repeat, homes};
 use bravo_common::ids::{GroupId, partition_group};
 use bravo_model::command::Idempotency;
 use bravo_model::reply::{KeptLease, LeasedJob};
-use bravo_model::{Command, Refusal, Reply};
+use bravo_model::{Command, Refusal, Reply, rules};
 use bravo_services::dispatch::Undelivered;
 use futures_util::future::try_join_all;
 
@@ -98,8 +98,18 @@ impl<'a> Again<'a> {
                 ready_at: job.run_at,
                 lane: 0,
             };
-            let query = queries::Journal { seq, after: 0 };
-            let run = self.app.cluster.read(partition_group(partition), query, self.call.deadline).await?;
+            // Before these rules there are no runs, and the leader may be of a version that does not know the query.
+            let run = if self
+                .app
+                .cluster
+                .group(partition_group(partition))
+                .is_some_and(|group| group.replica.rules() >= rules::RUNS)
+            {
+                let query = queries::Journal { seq, after: 0 };
+                self.app.cluster.read(partition_group(partition), query, self.call.deadline).await?
+            } else {
+                None
+            };
             let journal = run.map(|JournalRead { entries, next }| runs::journal((entries, next)));
             Ok(Some(proto::LeasedJob { journal, ..leased(partition, job, payload) }))
         });

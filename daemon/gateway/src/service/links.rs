@@ -10,7 +10,6 @@ use bravo_api::proto;
 use bravo_cluster::Repeat;
 use bravo_cluster::protocol::queries;
 use bravo_common::ids::META_GROUP;
-use bravo_model::key::Roles;
 use bravo_model::run::LinkSecret;
 use bravo_model::{Code, Command, Envelope, JobId, Name, Refusal, Time, limits, rules};
 use serde::{Deserialize, Serialize};
@@ -97,9 +96,8 @@ pub(crate) async fn open(app: &Arc<App>, call: &Call, token: &str) -> Result<Ope
         return Err(Refusal::new(Code::PermissionDenied, "this link has expired"));
     }
     let Claim { partition, seq, project, maker, grant, .. } = claim;
-    let (actor, roles) = (format!("link:{maker}").into(), Roles::default());
     let mut call = call.clone();
-    call.caller = Caller { actor, project: Some(project), roles, key: None, certificate: None };
+    call.caller = Caller::linked(&maker, project);
     Ok(Opened { call, id: JobId { partition, seq }, grant })
 }
 

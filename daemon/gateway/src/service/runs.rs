@@ -116,8 +116,11 @@ pub(crate) async fn question(
         return Ok(None);
     }
     let query = queries::Question { seq: id.seq, name: name.into(), wait };
-    let found = app.cluster.read(group(app, id)?, query, call.deadline).await?;
-    Ok(found.into_iter().find(|asked| call.caller.sees(&asked.project)))
+    let group = group(app, id)?;
+    let found = app.cluster.read(group, query, call.deadline).await?;
+    // The wait of a run that works outlives its time.
+    let is_in_time = |asked: &OpenQuestion| asked.wait.until.is_none_or(|until| until > app.cluster.now(group));
+    Ok(found.into_iter().find(|asked| call.caller.sees(&asked.project) && is_in_time(asked)))
 }
 
 /// What a run has done, from a number on. A job that is none has done nothing that it wrote down.

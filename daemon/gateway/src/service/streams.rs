@@ -74,7 +74,7 @@ impl Follow {
         if record(app, call, id).await?.state.is_final() && cursor != position {
             return Ok(None);
         }
-        let place = app.place_to_wait()?;
+        let place = app.place_to_wait(&call.caller)?;
         let watcher = app.streams.watch(id, after)?;
         let (app, caller) = (app.clone(), call.caller.clone());
         Ok(Some(Self { app, caller, watcher, is_over: false, _place: place }))

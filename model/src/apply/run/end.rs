@@ -33,7 +33,7 @@ impl State<'_> {
         self.child_ended(job);
         let Some(mut run) = self.run_of(job.seq) else { return };
         self.wait_for_nothing(job, &mut run);
-        self.count_bytes(&job.project, run.bytes, 0);
+        self.count_bytes(&job.project, run.bytes + run.signal_bytes, 0);
         for (_, child) in self.rows_of::<Child>(tag::CHILD, job.seq) {
             // It goes on, and nobody waits for it.
             self.txn.delete(&child.parent_key());

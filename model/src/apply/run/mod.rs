@@ -61,6 +61,11 @@ impl State<'_> {
         self.run_of(seq).is_some_and(|run| run.is_parked)
     }
 
+    /// Whether it is a run that a worker has had: parking gives the attempt back.
+    pub(super) fn has_begun(&mut self, job: &Job) -> bool {
+        job.lease_token > 0 && self.is_run(job.seq)
+    }
+
     /// Bytes of its journal that come with a lease.
     pub(super) fn journal_leased(&mut self, seq: u64) -> u64 {
         let run = if self.has_runs() { self.run_of(seq) } else { None };

@@ -14,7 +14,8 @@ use crate::table::{self, tag};
 const SHOWN_BYTES: usize = 200;
 
 impl State<'_> {
-    /// The oldest wait for the signal takes it, if the run is parked; else it is kept until the run waits for it.
+    /// The oldest wait for the signal takes it, if the run is parked; else it is kept until the run waits for it. An answer
+    /// goes to its open question whatever the run does, so that no later question gets it.
     pub(in crate::apply) fn tell(&mut self, tell: Tell) -> Answer {
         let Some(job) = self.job_asked(tell.seq) else {
             return Err(Refusal::new(Code::NotFound, "there is no such job"));
@@ -28,19 +29,29 @@ impl State<'_> {
             matches!(&wait.on, On::Signal(name) if *name == tell.name)
                 && tell.wait.is_none_or(|number| number == wait.number)
         };
-        if tell.wait.is_some() && !self.waits_of(job.seq).iter().any(waits) {
+        let wait =
+            self.waits_of(job.seq).into_iter().find(waits).filter(|wait| run.is_parked || wait.question.is_some());
+        let is_unwanted = match &wait {
+            Some(wait) => {
+                wait.question.is_some() && (self.over(wait).is_some() || self.signal_for(job.seq, wait).is_some())
+            }
+            None => tell.wait.is_some(),
+        };
+        if is_unwanted {
             self.refuse_second_answer(&job, &tell.name)?;
             return Err(Refusal::new(Code::Conflict, unwanted(&tell.name)));
         }
-        let wait = if run.is_parked { self.waits_of(job.seq).into_iter().find(waits) } else { None };
-        if run.check_room(1, tell.payload.len()).is_err() {
+        // What is kept becomes entries.
+        if run.check_room(1, tell.payload.len() + run.signal_bytes as usize).is_err() {
             return Err(Refusal::new(Code::PayloadTooLarge, "the journal of the run has no room for it"));
         }
         match wait {
             Some(wait) => {
                 let payload = Payload { json: true, bytes: tell.payload };
                 self.leave_entry(&job, &mut run, &wait, What::Value(payload));
-                self.wake_run(&job, &mut run, false);
+                if run.is_parked {
+                    self.wake_run(&job, &mut run, false);
+                }
             }
             None => self.keep_signal(&job, &mut run, tell)?,
         }
@@ -56,6 +67,8 @@ impl State<'_> {
         }
         run.signals += 1;
         run.last_signal += 1;
+        run.signal_bytes += payload.len() as u64;
+        self.count_bytes(&job.project, 0, payload.len() as u64);
         let at = self.now();
         self.put(table::run::told(seq, &name, run.last_signal), &Signal { at, payload });
         Ok(())
@@ -123,6 +136,38 @@ mod tests {
         world.park(seq, vec![NewWait { key: "ok#2".into(), ..question("ok") }]).unwrap();
         assert_eq!(refusal(&world.ask(answer(1))), Some(Code::Conflict));
         assert_eq!(world.ask(answer(2)), Reply::State(JobState::Ready));
+    }
+
+    #[test]
+    fn an_answer_while_the_run_works_goes_to_its_question_and_a_late_one_to_none() {
+        let mut world = World::new();
+        let seq = world.leased(|_| {});
+        let brief = NewWait { until: signal("", Some(1_000)).until, ..question("brief") };
+        world.park(seq, vec![signal("other", None), question("long"), brief]).unwrap();
+        world.tell(seq, "other", "0");
+        world.lease(1);
+        world.tick(1_000);
+        assert_eq!(refusal(&world.tell(seq, "brief", "1")), Some(Code::Conflict));
+        assert_eq!(world.tell(seq, "long", "2"), Reply::State(JobState::Leased));
+        assert_eq!((said(&world, seq, "long"), view::run(&world.rows, seq).unwrap().signals), ("2".into(), 0));
+    }
+
+    #[test]
+    fn signals_that_are_kept_have_no_more_bytes_than_the_journal() {
+        let mut world = World::new();
+        let seq = world.add(|_| {});
+        let payload = bytes::Bytes::from(vec![b'1'; limits::JOURNAL_ENTRY_BYTES_MAX]);
+        let mut tell =
+            || world.ask(Command::Tell(Tell { seq, name: "s".into(), payload: payload.clone(), wait: None }));
+        for _ in 0..limits::JOURNAL_BYTES_MAX / limits::JOURNAL_ENTRY_BYTES_MAX {
+            assert_eq!(refusal(&tell()), None);
+        }
+        assert_eq!(refusal(&tell()), Some(Code::PayloadTooLarge));
+        world.lease(1);
+        world.park(seq, vec![signal("s", None)]).unwrap();
+        world.ack(seq).unwrap();
+        world.tick(400 * 86_400_000);
+        assert_eq!(view::usage(&world.rows, &name("p")).bytes, 0);
     }
 
     #[test]

@@ -97,6 +97,8 @@ impl State<'_> {
                 Some((key, signal)) => {
                     self.txn.delete(&key);
                     run.signals = run.signals.saturating_sub(1);
+                    run.signal_bytes = run.signal_bytes.saturating_sub(signal.payload.len() as u64);
+                    self.count_bytes(&job.project, signal.payload.len() as u64, 0);
                     has_taken = true;
                     What::Value(Payload { json: true, bytes: signal.payload })
                 }
@@ -111,7 +113,7 @@ impl State<'_> {
     }
 
     /// The oldest signal that is kept for a wait, if it came in time.
-    fn signal_for(&self, seq: u64, wait: &Wait) -> Option<(Key, Signal)> {
+    pub(super) fn signal_for(&self, seq: u64, wait: &Wait) -> Option<(Key, Signal)> {
         let On::Signal(name) = &wait.on else { return None };
         let (key, value) = row::front(self.rows(), &table::run::named(tag::TOLD, seq, name))?;
         let signal: Signal = row::parse(self.rows(), &key, &value)?;

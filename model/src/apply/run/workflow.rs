@@ -137,6 +137,18 @@ mod tests {
     }
 
     #[test]
+    fn a_run_that_has_begun_as_a_task_goes_on_while_its_workflow_is_paused() {
+        let mut world = World::new();
+        let parent = world.leased(|_| {});
+        let workflow = started(&mut world, parent, "w", false);
+        let task = world.lease(1)[0];
+        world.park(task, vec![crate::testing::run::signal("s", None)]).unwrap();
+        world.tell(task, "s", "1");
+        world.ask(Command::PauseWorkflow { seq: workflow, paused: true });
+        assert_eq!(world.lease(1), [task]);
+    }
+
+    #[test]
     fn a_key_is_a_job_or_a_workflow_and_a_late_worker_starts_none() {
         let mut world = World::new();
         let seq = world.leased(|_| {});

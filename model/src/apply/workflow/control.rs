@@ -81,7 +81,7 @@ impl State<'_> {
     fn switch_job(&mut self, old: &Job, paused: bool) {
         let mut new = old.clone();
         match old.state {
-            JobState::Ready if paused && old.attempt == 0 => {
+            JobState::Ready if paused && old.attempt == 0 && !self.has_begun(old) => {
                 new.state = JobState::Blocked;
                 new.keeping.place = Place::Nowhere;
             }
