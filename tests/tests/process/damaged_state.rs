@@ -31,11 +31,15 @@ async fn damage_to_the_state_on_disk_costs_nothing() {
     assert!(faults.is_empty(), "{}", faults.join("\n\n"));
 }
 
-/// One of sled's files that are not empty, the largest first.
+/// One of sled's files, the largest first. sled writes when its buffer is full, so a file may still be empty when its node is
+/// killed: then it gets bytes that are none of sled's, which is damage too.
 fn nth_file(data: &Path, nth: usize) -> anyhow::Result<PathBuf> {
-    let mut files = sled_files(data)?;
-    files.retain(|path| path.metadata().is_ok_and(|file| file.len() > 0));
-    files.into_iter().nth(nth).context("inconclusive: there is no state on disk")
+    for file in sled_files(data)? {
+        if file.metadata()?.len() == 0 {
+            std::fs::write(file, [0xa5; 4_096])?;
+        }
+    }
+    sled_files(data)?.into_iter().nth(nth).context("inconclusive: there is no state on disk")
 }
 
 fn offset(data: &Path, nth: usize, share: f64) -> anyhow::Result<u64> {
