@@ -17,6 +17,7 @@ use bravo_services::admission::Admission;
 use bravo_services::artifacts::Artifacts;
 use bravo_services::backup::Backups;
 use bravo_services::dispatch::Dispatch;
+use bravo_services::ends::Ends;
 use bravo_services::scaling::Scaling;
 use bravo_services::schedules::Schedules;
 use bravo_services::streams::Streams;
@@ -52,6 +53,8 @@ pub(crate) struct App {
     pub(crate) scaling: Arc<Scaling>,
     /// What runs tell those who watch them.
     pub(crate) streams: Arc<Streams>,
+    /// Waits for the ends of jobs and workflows.
+    pub(crate) ends: Arc<Ends>,
     /// What happens here, for those who watch.
     pub(crate) feed: Arc<Feed>,
     /// Bounds.
@@ -106,8 +109,19 @@ pub(crate) struct App {
 
 impl App {
     pub(crate) fn new(services: Services, config: &Config, telemetry: Telemetry) -> anyhow::Result<Arc<Self>> {
-        let Services { cluster, upgrade, dispatch, admission, artifacts, backups, schedules, scaling, streams, feed } =
-            services;
+        let Services {
+            cluster,
+            upgrade,
+            dispatch,
+            admission,
+            artifacts,
+            backups,
+            schedules,
+            scaling,
+            streams,
+            ends,
+            feed,
+        } = services;
         let limits = config.limits.clone();
         Ok(Arc::new(Self {
             rate_limits: config.rate_limits.clone(),
@@ -143,6 +157,7 @@ impl App {
             schedules,
             scaling,
             streams,
+            ends,
             feed,
         }))
     }

@@ -8,6 +8,7 @@ pub mod artifacts;
 pub mod backup;
 pub mod dispatch;
 mod effects;
+pub mod ends;
 mod last_reported;
 pub mod scaling;
 pub mod schedules;
@@ -31,6 +32,7 @@ use crate::artifacts::Artifacts;
 use crate::backup::Backups;
 use crate::dispatch::Dispatch;
 use crate::effects::Wakes;
+use crate::ends::Ends;
 use crate::scaling::Scaling;
 use crate::schedules::Schedules;
 use crate::schedules::calendar::Calendar;
@@ -57,6 +59,8 @@ pub struct Services {
     pub scaling: Arc<Scaling>,
     /// What runs tell those who watch them.
     pub streams: Arc<Streams>,
+    /// Waits for the ends of jobs and workflows.
+    pub ends: Arc<Ends>,
     /// What happens here, for those who watch.
     pub feed: Arc<Feed>,
 }
@@ -103,7 +107,7 @@ impl Services {
         cluster.tasks.spawn_essential("announcing effects", effects::run(wakes, effects));
         let webhooks = webhooks::run(dispatch.clone(), config.webhooks.clone());
         cluster.tasks.spawn_essential("delivering webhooks", webhooks);
-        let cluster = cluster.clone();
-        Self { cluster, upgrade, dispatch, admission, artifacts, backups, schedules, scaling, streams, feed }
+        let (ends, cluster) = (Ends::start(cluster), cluster.clone());
+        Self { cluster, upgrade, dispatch, admission, artifacts, backups, schedules, scaling, streams, ends, feed }
     }
 }

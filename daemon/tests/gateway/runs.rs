@@ -142,8 +142,10 @@ async fn a_read_of_a_job_may_wait_for_its_end() {
         tokio::task::yield_now().await;
         post("/api/v1/jobs/ack", json!({"acks": [under(&job, json!({"result": 1}))]}).to_string()).await.ok()
     };
-    let (read, _) = tokio::join!(get(&path), end);
-    assert_eq!((&read.ok()["state"], &read.json()["result"]), (&json!("succeeded"), &json!(1)));
+    let reads = futures_util::future::join_all(nodes().iter().map(|node| call_at(*node, Method::GET, &path, &[], "")));
+    for read in tokio::join!(reads, end).0 {
+        assert_eq!((&read.ok()["state"], &read.json()["result"]), (&json!("succeeded"), &json!(1)));
+    }
     assert_eq!(get(&format!("/api/v1/jobs/{id}?wait_ms=9999999")).await.code(), "invalid_argument");
 }
 

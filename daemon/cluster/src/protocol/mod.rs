@@ -147,6 +147,7 @@ calls! {
     LiftFolder => Done(()),
     Emit => Done(()),
     ReadStream => Streamed(StreamPart),
+    AwaitEnd => Waiting(bool),
 }
 
 /// Any reply, or why there is none, as it travels.

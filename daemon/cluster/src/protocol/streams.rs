@@ -46,6 +46,19 @@ pub struct ReadStream {
     pub wait_ms: u64,
 }
 
+/// Asks a partition's leader whether a job or a workflow is still under way, once it is not or the wait is over.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct AwaitEnd {
+    /// The partition's group.
+    pub group: GroupId,
+    /// The job's number there, or the workflow's.
+    pub seq: u64,
+    /// Which of the two.
+    pub is_workflow: bool,
+    /// How long to wait.
+    pub wait_ms: u64,
+}
+
 /// An event with its position, which grows from each to the next. None: some that came before may be lost.
 pub type StreamItem = (u64, Option<Emitted>);
 

@@ -47,7 +47,11 @@ fn is_new(query: &AnyQuery) -> bool {
 /// The first version that has a request.
 pub(crate) fn of_request(request: &Request) -> u32 {
     match request {
-        Request::GetBuild(_) | Request::LiftFolder(_) | Request::Emit(_) | Request::ReadStream(_) => 16,
+        Request::GetBuild(_)
+        | Request::LiftFolder(_)
+        | Request::Emit(_)
+        | Request::ReadStream(_)
+        | Request::AwaitEnd(_) => 16,
         Request::QueryLeader(call) if is_new(&call.query) => 16,
         Request::QueryReplica(call) if is_new(&call.query) => 16,
         Request::Relay(relay) => of_request(&relay.request),

@@ -259,7 +259,7 @@ impl Peer {
 /// Whether a call may be answered only when something happens.
 fn waits(request: &Request) -> bool {
     match request {
-        Request::ReadStream(_) => true,
+        Request::ReadStream(_) | Request::AwaitEnd(_) => true,
         Request::Relay(relay) => waits(&relay.request),
         _ => false,
     }

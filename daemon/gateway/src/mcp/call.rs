@@ -28,7 +28,7 @@ use crate::service::follow::Follow;
 use crate::service::{ends, workflows};
 
 /// The longest wait: clients and proxies commonly give up after a minute.
-const WAIT: Duration = Duration::from_secs(50);
+const WAIT_MS: u64 = 50_000;
 /// Bytes of the results in one answer; no model reads more.
 const RESULTS_BYTES_MAX: usize = 1 << 20;
 
@@ -47,11 +47,11 @@ pub(super) async fn serve(app: Arc<App>, call: Call, in_flight: &InFlight, id: V
         meta.progress_token.and_then(|Tag(token)| Some((token, Follow::start(&app, &call.caller, workflow, 0).ok()?)));
     let Some((token, follow)) = follow else {
         // Without a place to wait the caller hears at once how the workflow stands.
-        let _ = ends::of_workflow(&app, &call, workflow, WAIT).await;
+        let _ = ends::of_workflow(&app, &call, workflow, WAIT_MS).await;
         return rpc::answer(&id, &outcome(&app, &call, workflow).await);
     };
     let events = stream::unfold(follow, |mut follow| async move { Some((follow.next().await?, follow)) });
-    let progress = events.take_until(tokio::time::sleep(WAIT)).map(move |event| {
+    let progress = events.take_until(tokio::time::sleep(Duration::from_millis(WAIT_MS))).map(move |event| {
         let message = format!("{} {}", event.event, event.task_id);
         let params = json!({"progressToken": token, "progress": event.id, "message": message.trim_end()});
         json!({"jsonrpc": "2.0", "method": "notifications/progress", "params": params}).to_string()

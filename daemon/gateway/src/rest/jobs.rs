@@ -1,7 +1,6 @@
 //! `/api/v1/jobs…`: take in, look at, cancel, put back.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::body::HttpBody;
 use axum::extract::{FromRequest, Request, State};
@@ -61,7 +60,7 @@ pub(super) async fn read(
     let (read, wait_ms) = query.into_message()?;
     if wait_ms > 0 {
         in_flight.leave();
-        service::ends::of_job(&app, &call, id, Duration::from_millis(wait_ms)).await?;
+        service::ends::of_job(&app, &call, id, wait_ms).await?;
     }
     let job = service::jobs::read(&app, &call, id, read.into()).await?;
     problem::ok(&JobAnswer::from(job))

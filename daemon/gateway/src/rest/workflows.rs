@@ -72,7 +72,7 @@ pub(super) async fn read(
     let (read, wait_ms) = query.into_message()?;
     if wait_ms > 0 {
         in_flight.leave();
-        ends::of_workflow(&app, &call, id, Duration::from_millis(wait_ms)).await?;
+        ends::of_workflow(&app, &call, id, wait_ms).await?;
     }
     problem::ok(&WorkflowAnswer::whole(workflows::read(&app, &call, id, read.into(), RESULTS_BYTES_MAX).await?))
 }
