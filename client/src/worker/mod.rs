@@ -15,12 +15,16 @@ mod held;
 mod outbox;
 mod runtime;
 mod session;
+#[cfg(unix)]
+mod terminated;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use context::{Failure, JobContext, Output};
+#[cfg(unix)]
+pub use terminated::terminated;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
