@@ -1,12 +1,11 @@
 //! Workflows that runs start. The model does them as it does in a real cluster; only templates are the test's.
 
 use bravo_api::json::RawJson;
-use bravo_api::workflow::{Parts, plan};
 use bravo_api::{Code, Refusal, convert, proto};
 use bravo_model::command::When;
 use bravo_model::limits;
 use bravo_model::view::{self, WorkflowFilter};
-use bravo_model::workflow::{NewWorkflow, Status};
+use bravo_model::workflow::{NewWorkflow, Plan, Status};
 use bytes::Bytes;
 
 use super::memory::State;
@@ -31,7 +30,7 @@ impl State {
             input: if input.is_empty() { Bytes::from_static(b"null") } else { input },
             deadline: request.deadline_ms.map(When::In),
             retention_ms: request.retention_ms.unwrap_or(limits::HORIZON_MS_MAX),
-            plan: plan(&RawJson(tasks), on_failure.as_ref(), &Parts::new()).map_err(|rejection| rejection.refusal)?,
+            plan: plan(&RawJson(tasks), on_failure.as_ref())?,
         })
     }
 
@@ -40,4 +39,18 @@ impl State {
         let running = WorkflowFilter { status: Some(Status::Running), ..WorkflowFilter::default() };
         view::next_due(&self.rows).filter(|_| !view::workflows(&self.rows, &running, None, 1).0.is_empty())
     }
+}
+
+#[cfg(feature = "test-workflows")]
+fn plan(tasks: &RawJson, on_failure: Option<&RawJson>) -> Result<Plan, Refusal> {
+    use bravo_api::workflow::{Parts, plan};
+    plan(tasks, on_failure, &Parts::new()).map_err(|rejection| rejection.refusal)
+}
+
+#[cfg(not(feature = "test-workflows"))]
+fn plan(_tasks: &RawJson, _on_failure: Option<&RawJson>) -> Result<Plan, Refusal> {
+    Err(Refusal::new(
+        Code::InvalidArgument,
+        "workflows in a TestCluster need the feature test-workflows of bravo-client",
+    ))
 }
