@@ -1,6 +1,6 @@
 //! Works out when schedules tick next, for the groups that this node leads.
 //!
-//! The state knows no time zones, so that its leader asks the [calendar](crate::schedules::calendar) beside the log and proposes what
+//! The state knows no time zones, so that its leader asks the [calendar] beside the log and proposes what
 //! it says: ticks of many schedules at once, and many ticks ahead, so that none waits for a leader.
 
 pub mod calendar;

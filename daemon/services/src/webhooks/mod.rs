@@ -9,7 +9,7 @@
 //! A delivery is an ordinary job: it is leased, tried again with a backoff, and dead when its attempts are
 //! used up; if this node dies, its lease ends and another node sends. The queue lets each webhook have a few
 //! deliveries at a time and shares the rest by the time that receivers take, so that a slow one holds up
-//! nobody else. Names and addresses are looked at in [`address`], the wire is in [`post`].
+//! nobody else. Names and addresses are looked at in `address`, the wire is in `post`.
 
 mod address;
 mod post;
