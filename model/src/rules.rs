@@ -10,6 +10,7 @@
 //! | 2 | schedules tick when the leader says, see [`crate::schedule`]; a whole group can be paused |
 //! | 3 | expressions compare what has an order and keep whole numbers; inputs that are none; lost leases and retries leave progress; webhooks may have two secrets, and try for three days |
 //! | 4 | runs, see [`crate::run`]; unique keys that hold while their jobs are kept |
+//! | 5 | attributes to search by; events that scaling expects |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -22,7 +23,7 @@ use crate::table;
 use crate::txn::Read;
 
 /// The first version of bravod that knows each of the rules, from 1 on.
-const VERSIONS: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
+const VERSIONS: [&str; 5] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 
 /// The oldest rules that this build still applies.
 pub const OLDEST: u32 = 1;
@@ -42,6 +43,9 @@ pub(crate) const TWO_SECRETS: u32 = 3;
 
 /// From these rules on there are runs.
 pub const RUNS: u32 = 4;
+
+/// From these rules on jobs and workflows are found by their attributes.
+pub const ATTRIBUTES: u32 = 5;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;
