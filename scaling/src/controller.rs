@@ -2,6 +2,7 @@
 //! backtest all run this code.
 
 mod decision;
+mod events;
 mod outlook;
 mod rest;
 
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::advice::Recommendation;
 use crate::behaviour::Brake;
 use crate::boot::Boot;
+use crate::event::{Event, EventMemory};
 use crate::forecast::{self, Model, WINDOW, quantile};
 use crate::history::{History, ROLLUP_TICKS, TICKS_MAX};
 use crate::judge::Judge;
@@ -48,6 +50,9 @@ pub struct State {
     brake: Brake,
     usage: Usage,
     last: Option<(f64, u32)>,
+    /// What was learned of events. It is not serialized with the rest: whoever stores a state stores it beside.
+    #[serde(skip)]
+    pub events: EventMemory,
 }
 
 impl State {
@@ -65,6 +70,7 @@ impl State {
             brake: Brake::default(),
             usage: Usage::default(),
             last: None,
+            events: EventMemory::default(),
         }
     }
 
@@ -78,6 +84,11 @@ impl State {
             completed: History::of(&past.completed_older, &past.completed),
             ..Self::new(&known)
         }
+    }
+
+    /// The arrivals that models are fitted to: without the surplus of past events.
+    fn learned(&self) -> &History {
+        self.events.history(&self.history)
     }
 
     /// What of it can be carried away.
@@ -103,6 +114,9 @@ pub struct Controller {
     needed_at: Option<f64>,
     /// Agents of whom there was any use at the last tick, if that is bounded.
     useful: Option<u32>,
+    events: Vec<Event>,
+    /// Whether the surplus of an event was taken out of the past since the model was fitted.
+    is_rewritten: bool,
 }
 
 impl Controller {
@@ -117,8 +131,10 @@ impl Controller {
         let settings = settings.within_limits();
         let (model, planner) = (Model::new(1), Planner::default());
         let (p90s, due) = ((0.0, 0.0), Vec::new());
-        let mut own = Self { settings, state, model, planner, p90s, due, needed_at: None, useful: None };
-        own.model = forecast::refit(&own.state.history, own.lead());
+        let (events, is_rewritten) = (Vec::new(), false);
+        let mut own =
+            Self { settings, state, model, planner, p90s, due, needed_at: None, useful: None, events, is_rewritten };
+        own.refit();
         own.p90s = (
             own.near_load(quantile(&own.model.near(), own.state.near.level(WINDOW))),
             own.far_load(quantile(&own.model.far(), own.state.far.level(1))),
@@ -172,22 +188,26 @@ impl Controller {
         self.state.boot.mean_s()
     }
 
-    /// Whether `refit(&state.history, lead)` should be run, wherever there is time for it.
+    /// Whether [`Controller::refit`] should be run, wherever there is time for it.
     pub fn wants_refit(&self) -> bool {
-        self.model.is_stale(&self.state.history, self.lead())
+        self.is_rewritten || self.model.is_stale(&self.state.history, self.lead())
+    }
+
+    /// Fits the model anew, to the history without the surplus of past events.
+    pub fn refit(&mut self) {
+        self.adopt(forecast::refit(self.state.learned(), self.lead()));
     }
 
     /// Takes a model that was fitted elsewhere, and brings it up to date.
     pub fn adopt(&mut self, mut model: Model) {
-        model.catch_up(&self.state.history);
-        self.model = model;
+        model.catch_up(self.state.learned());
+        (self.model, self.is_rewritten) = (model, false);
     }
 
     /// One tick, refitting in place where that is due: what a backtest does.
     pub fn tick(&mut self, seen: &Observation) -> Recommendation {
         if self.wants_refit() {
-            let model = forecast::refit(&self.state.history, self.lead());
-            self.adopt(model);
+            self.refit();
         }
         self.step(seen)
     }
@@ -212,7 +232,9 @@ impl Controller {
             // A new pool has had no time to go to and fro, and its first jobs wait.
             blocks.up.stabilisation_s = 0.0;
         }
-        let reactive = self.state.reactive.decide_within(&blocks, seen, busy_s, self.settings.tick_s, min, max);
+        let for_events = self.for_events(seen.t);
+        let least = for_events.as_ref().map_or(min, |(agents, _)| *agents);
+        let reactive = self.state.reactive.decide_within(&blocks, seen, busy_s, self.settings.tick_s, least, max);
         let p50 = self.near_load(quantile(&chances, 0.5));
         let mut advice = Recommendation { p50, p90: self.p90s.0, ..Recommendation::default() };
         advice.fallback = early || self.state.near.verdict().is_some();
@@ -233,10 +255,21 @@ impl Controller {
                 (plan.agents, self.reason(seen, &plan, &advice))
             }
         };
+        let by_rule = advice.replicas;
+        match &for_events {
+            Some((_, why)) if least >= by_rule => {
+                (advice.replicas, advice.why) = (least, format!("{}: {why}", agents(least)));
+            }
+            Some((_, why)) => advice.why = format!("{}; {why}", advice.why),
+            None => {}
+        }
         let wish = advice.replicas;
         let own_brake =
             self.settings.policy == Policy::Reactive || (self.settings.policy == Policy::Predictive && advice.fallback);
-        if !own_brake {
+        if own_brake && self.settings.behaviour.is_some() {
+            // Limits that the policy itself names hold for events, too.
+            advice.replicas = by_rule;
+        } else if !own_brake {
             advice.replicas = self.state.brake.apply(seen.t, now, wish, &self.settings.behaviour.unwrap_or_default());
         }
         // Whatever a rule or a block makes of a pool that is out of its bounds.
@@ -247,7 +280,7 @@ impl Controller {
         if let Some(bound) = self.bound(advice.replicas) {
             advice.why = format!("{}; {bound}", advice.why);
         }
-        if let Some(why) = self.rest(seen, &chances, advice.fallback) {
+        if let Some(why) = self.rest(seen, &chances, advice.fallback, for_events.is_some()) {
             (advice.replicas, advice.why) = (0, why);
         }
         self.state.boot.request(seen, advice.replicas);
@@ -279,8 +312,11 @@ impl Controller {
             let part = |jobs: u32| u32::try_from(until(jobs, i + 1) - until(jobs, i)).unwrap_or(u32::MAX);
             let arrivals = part(seen.arrivals);
             state.completed.push(part(seen.completed));
+            let middle = seen.t - (f64::from(ticks - i) - 0.5) * tick_s;
+            let season = self.model.seasons().last().copied();
+            self.is_rewritten |= state.events.learn(&self.events, middle, arrivals, &state.history, season);
             let rollup = state.history.push(arrivals);
-            self.model.catch_up(&state.history);
+            self.model.catch_up(state.learned());
             state.near.learn(f64::from(arrivals), self.model.lead(), WINDOW);
             if let Some(rollup) = rollup {
                 state.far.learn(rollup, 2, 1);
@@ -289,6 +325,7 @@ impl Controller {
                 self.p90s.1 = upper * state.service.mean_s() / (ROLLUP_TICKS as f64 * tick_s);
             }
         }
+        state.events.close(seen.t);
         let (min, max) = self.bounds();
         let state = &mut self.state;
         state.shadow.step(seen, tick_s, state.boot.mean_s(), state.service.mean_s(), min, max);

@@ -4,6 +4,7 @@
 //! replica needs to go on where another stopped, and a model is a function of the arrivals.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 /// Ticks that are kept: four days of 15 s.
 pub const TICKS_MAX: usize = 23_040;
@@ -63,6 +64,25 @@ impl History {
         let whole = std::mem::take(&mut self.open);
         self.rollups.push(whole);
         Some(f64::from(whole))
+    }
+
+    /// Keeps only a share of the jobs of the ticks with these numbers.
+    pub(crate) fn thin(&mut self, ticks: Range<u64>, share: f64) {
+        let (first, first_rollup) = (self.first(), self.first_rollup());
+        let mut carry = 0.0;
+        for tick in ticks.start.max(first_rollup * ROLLUP_TICKS)..ticks.end.min(self.seen) {
+            let rollup = self.rollups.get_mut((tick / ROLLUP_TICKS - first_rollup) as usize).unwrap_or(&mut self.open);
+            if let Some(jobs) = tick.checked_sub(first).and_then(|at| self.ticks.get_mut(at as usize)) {
+                carry += f64::from(*jobs) * (1.0 - share);
+                let gone = (carry as u32).min(*jobs);
+                carry -= f64::from(gone);
+                *jobs -= gone;
+                *rollup = rollup.saturating_sub(gone);
+            } else if tick.is_multiple_of(ROLLUP_TICKS) {
+                // The ticks of this roll-up are forgotten.
+                *rollup = (f64::from(*rollup) * share).round() as u32;
+            }
+        }
     }
 
     /// The jobs by tick, the oldest first.

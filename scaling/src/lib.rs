@@ -7,7 +7,7 @@
 //! ```text
 //! Observation ─► History ─► refit (elsewhere) ─► Model ─► chances of arrivals ─┐
 //!      │                                                                       ├─► Plan ─► Brake ─► Recommendation
-//!      └────► Service, Boot, known jobs ───────────────────────────────────────┘
+//!      └────► Service, Boot, known jobs, events ───────────────────────────────┘
 //! ```
 
 mod advice;
@@ -15,6 +15,7 @@ mod behaviour;
 mod boot;
 mod controller;
 pub mod erlang;
+mod event;
 pub mod forecast;
 mod gauge;
 mod history;
@@ -35,6 +36,7 @@ mod words;
 pub use advice::{Point, Recommendation};
 pub use behaviour::Brake;
 pub use controller::{Controller, State};
+pub use event::{EVENTS_MAX, Event, EventMemory, FACTOR_MAX, Outcome};
 pub use forecast::{Model, refit};
 pub use gauge::{Expected, Gauge};
 pub use history::{History, ROLLUPS_MAX, TICKS_MAX};

@@ -32,8 +32,12 @@ impl Controller {
             // What is known to come in the window of the point is the least that will.
             let (from_s, to_s) = (at((first_s - tick_s, HORIZON_S - FAR_S)), at((first_s + tick_s, HORIZON_S)));
             let known = due_between(&self.due, from_s, to_s) * service_s / (to_s - from_s).max(tick_s);
-            let p50 = at((near.0, far.0)).max(known);
-            let p90 = at((near.1, far.1)).max(p50);
+            // An event shows in the first point after its beginning, however short it is.
+            let since_s = if i == 0 { 0.0 } else { to_s - (HORIZON_S - first_s).max(0.0) / f64::from(STEPS) };
+            let promise = self.state.last.and_then(|(now, _)| self.promise(now, since_s, to_s));
+            let promised = promise.map_or((0.0, 0.0), |promise| (promise.p50, promise.p90));
+            let p50 = at((near.0, far.0)).max(known).max(promised.0);
+            let p90 = at((near.1, far.1)).max(p50).max(promised.1);
             let of = Variability { arrivals: 1.0, service: self.state.service.scv() };
             let agents = smallest_pool(p90, service_s, of, self.settings.late_s(), 0.05, min, max);
             let used = p50.min(f64::from(agents)) / f64::from(agents.max(1));

@@ -8,7 +8,13 @@ use crate::settings::Behaviour;
 
 impl Controller {
     /// Why the pool goes without any agent now, if it does.
-    pub(super) fn rest(&mut self, seen: &Observation, chances: &[Chance], fallback: bool) -> Option<String> {
+    pub(super) fn rest(
+        &mut self,
+        seen: &Observation,
+        chances: &[Chance],
+        fallback: bool,
+        has_event: bool,
+    ) -> Option<String> {
         if self.settings.min > 0 {
             return None;
         }
@@ -20,7 +26,7 @@ impl Controller {
         // Jobs that may wait for an agent to start need none before.
         let is_worth = boot_s > self.settings.late_s() && foreseen * self.settings.late_job_price >= 1.0;
         let is_at_work = seen.arrivals > 0 || seen.queue > 0 || seen.busy > 0;
-        if is_at_work || is_worth || seen.due_between(0.0, ahead_s) > 0.0 {
+        if is_at_work || is_worth || has_event || seen.due_between(0.0, ahead_s) > 0.0 {
             self.needed_at = Some(seen.t);
             return None;
         }

@@ -9,5 +9,5 @@ mod season;
 mod trend;
 
 pub use ensemble::{Chance, Ensemble, mean, quantile};
-pub(crate) use model::WINDOW;
 pub use model::{Model, refit, seasons_of};
+pub(crate) use model::{WINDOW, season_at};

@@ -150,3 +150,13 @@ impl Model {
 pub fn seasons_of(counts: &[f64]) -> Vec<usize> {
     season::seasons(counts)
 }
+
+/// The arrivals of tick number `target` by a season, from what `history` had before tick number `known`.
+pub(crate) fn season_at(history: &History, known: u64, season: usize, target: f64) -> Option<f64> {
+    let past = Past { rollups: history.rollups(), first: history.first_rollup() }.until(known / ROLLUP_TICKS);
+    if past.rollups.is_empty() {
+        return None;
+    }
+    let rollup = forecast(past.rollups, past.first, season, target / ROLLUP_TICKS as f64 - 0.5)?;
+    Some(rollup / ROLLUP_TICKS as f64)
+}
