@@ -14,6 +14,7 @@ use hyper_util::rt::TokioExecutor;
 use serde_json::{Value, json};
 
 use crate::harness::{Answer, bytes_at, call_at, empty_cluster, own_node, until_ready};
+use crate::metrics::last_backup_ms;
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -253,6 +254,7 @@ async fn a_backup_goes_on_past_an_artifact_that_cannot_be_read_and_names_it() {
         let mut scan = Scan::default();
         scan.feed(&backup);
         assert_eq!((ended, scan.is_whole()), (is_in_order, true), "{query}");
+        assert_eq!(last_backup_ms(old).await, 0, "it does not count as a backup that lacks nothing");
         assert_eq!(serde_json::to_value(scan.into_missing()).unwrap(), missing);
         let (new, _) = own_node(|_| {}).await;
         assert_eq!(restore(new, backup).await.ok()["missing"], missing);

@@ -8,6 +8,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::harness::{call_at, get, nodes, own_node, post};
+use crate::metrics::series;
 
 async fn enqueue(address: SocketAddr, job: Value) -> Vec<String> {
     let answer = call_at(address, Method::POST, "/api/v1/jobs", &[], job.to_string()).await.ok();
@@ -141,6 +142,8 @@ async fn the_breaker_of_a_type_opens_is_seen_and_closes_again() {
         queue["breaker"].as_str().unwrap().to_owned()
     };
     until("open".to_owned(), breaker).await;
+    let gauge = r#"bravo_breaker_open{agent_type="broken"}"#;
+    assert_eq!(series(node, gauge).await, [format!("{gauge} 1")]);
     assert!(lease(node, "broken", json!({"worker_id": "w-0", "wait_ms": 100})).await.is_empty());
     assert!(lease(node, "broken", json!({"worker_id": "w-0"})).await.is_empty());
     let reason = why(node, &ids[5]).await;
@@ -152,6 +155,7 @@ async fn the_breaker_of_a_type_opens_is_seen_and_closes_again() {
     assert_eq!(breaker().await, "half_open");
     end(node, "ack", &probe[0]).await;
     until("closed".to_owned(), breaker).await;
+    assert_eq!(series(node, gauge).await, [format!("{gauge} 0")]);
     until(6 - probe.len(), async || lease(node, "broken", json!({"worker_id": "w-0", "max": 6})).await.len()).await;
     let metrics = call_at(node, Method::GET, "/metrics", &[], "").await.text;
     assert!(metrics.contains(r#"bravo_breaker_changes_total{of="agent_type",state="half_open"}"#), "{metrics}");

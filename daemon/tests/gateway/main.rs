@@ -15,6 +15,7 @@ mod lifecycle;
 mod limits;
 mod links;
 mod mcp;
+mod metrics;
 mod orphans;
 mod packed;
 mod rates;

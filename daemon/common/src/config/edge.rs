@@ -57,6 +57,9 @@ section! {
         /// Distinct queue names that metrics may carry as a label. Further ones are counted together
         /// under `other`.
         queue_labels_max: u32 = 1_000, int(1, 100_000);
+        /// Agents at this node that have a series of their own in `agent_task_queue_size`, the first by name. Further ones
+        /// are counted together under `other`. 0: no series has an `agent_id`, so the metric's sum is that of ready jobs.
+        agent_labels_max: u32 = 0, int(0, 10_000);
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 /// What names beyond the bound are counted under.
-const OTHER: &str = "other";
+pub(super) const OTHER: &str = "other";
 
 /// The first names that came, up to a bound.
 #[derive(Debug)]

@@ -50,7 +50,7 @@ impl Buckets {
     /// The upper bounds.
     pub const fn bounds(self) -> &'static [f64] {
         match self {
-            Buckets::Request => &[0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0],
+            Buckets::Request => &[0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 2.5, 5.0],
             Buckets::Disk => &[0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0],
             Buckets::Workflow => &[1.0, 5.0, 10.0, 30.0, 60.0, 300.0, 600.0, 1_800.0, 3_600.0],
             Buckets::Delay => &[0.01, 0.1, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 1_800.0],
@@ -108,7 +108,8 @@ metrics! {
     CERTIFICATES_READ = "bravo_certificates_read_total", Counter, "times", ["what", "outcome"];
     /// When this node's own certificate ends, in seconds since 1970: that of the `public` port, or the one for `peer`s.
     CERTIFICATE_EXPIRES = "bravo_certificate_expires_seconds", Gauge, "seconds", ["what"];
-    /// Jobs that are ready in the partitions that this node leads. Sum over the nodes.
+    /// Jobs that are ready in the partitions that this node leads. Sum over the nodes. With `limits.agent_labels_max`, each
+    /// agent at this node has a series too, with `agent_id` in place of `queue`: the jobs that it holds.
     TASK_QUEUE_SIZE = "agent_task_queue_size", Gauge, "jobs", ["agent_type", "queue"];
     /// Jobs by state in the partitions that this node leads. Sum over the nodes.
     QUEUE_JOBS = "bravo_queue_jobs", Gauge, "jobs", ["queue", "state"];
@@ -134,8 +135,13 @@ metrics! {
     /// Changes of breakers, by what they are of (`worker`, `agent_type`, and `worker_aside` for workers that are set
     /// aside) and the state they changed to, as this node sees them.
     BREAKER_CHANGES = "bravo_breaker_changes_total", Counter, "changes", ["of", "state"];
+    /// 1 while the breaker of an agent type is open or half-open as this node sees it, else 0 or absent. Highest of the nodes.
+    BREAKER_OPEN = "bravo_breaker_open", Gauge, "", ["agent_type"];
     /// 1 where this node leads the partition, else 0.
     RAFT_IS_LEADER = "bravo_raft_is_leader", Gauge, "", ["partition"];
+    /// 1 where this node leads the partition and a majority answered it lately, else 0. A leader that is cut off goes on
+    /// leading, but commits nothing.
+    RAFT_HAS_QUORUM = "bravo_raft_has_quorum", Gauge, "", ["partition"];
     /// The Raft term as this node knows it.
     RAFT_TERM = "bravo_raft_term", Gauge, "", ["partition"];
     /// Index of the last entry in this node's log.
@@ -174,6 +180,9 @@ metrics! {
     /// Bytes that are to stay free there: while fewer are on most nodes, nothing new is taken
     /// (`storage.disk_reserve_bytes`).
     DISK_RESERVE_BYTES = "bravo_disk_reserve_bytes", Gauge, "bytes", [];
+    /// When this node last gave a backup that lacked nothing, in seconds since 1970; 0: never. It survives restarts. Highest
+    /// of the nodes.
+    BACKUP_COMPLETED = "bravo_backup_completed_seconds", Gauge, "seconds", [];
     /// What a tier of a cache had, by cache: `payloads` and results that the state does not hold in memory (as
     /// decoded `pages`, as single values in `memory` and on `disk`), `chunks` of artifacts that this node is not to
     /// keep, compiled `templates`, and what `callers` hold and ask about with `If-None-Match` (tier `edge`). A tier

@@ -9,12 +9,14 @@ mod labels;
 mod logs;
 pub mod machine;
 mod metric;
+mod of_node;
 pub mod process;
 pub mod samples;
 
 pub use labels::Labels;
 pub use logs::say_end;
 pub use metric::{Buckets, METRICS, Metric, MetricKind, reference};
+pub use of_node::OfNode;
 pub use process::ProcessSample;
 
 use crate::config::Config;
@@ -74,10 +76,10 @@ impl Telemetry {
     /// fraction of a millisecond.
     pub fn render(&self, node: &OfNode, sample: impl FnOnce()) -> String {
         ProcessSample::take().emit();
-        metrics::with_local_recorder(&node.0, sample);
+        let of_node = node.render(sample);
         // The library's counters have no fractions, so that it has this one for a gauge.
         let cpu = |kind: &str| format!("# TYPE {} {kind}\n", metric::PROCESS_CPU_SECONDS);
-        self.handle.render().replacen(&cpu("gauge"), &cpu("counter"), 1) + &node.0.handle().render()
+        self.handle.render().replacen(&cpu("gauge"), &cpu("counter"), 1) + &of_node
     }
 
     /// Folds observations into their histograms until stopped. Without it they would pile up between
@@ -88,19 +90,6 @@ impl Telemetry {
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             self.handle.run_upkeep();
         }
-    }
-}
-
-/// Metrics that are read off one node's state. `bravod dev` has several nodes in one process, and what one leads is none of the
-/// others' to tell.
-pub struct OfNode(PrometheusRecorder);
-
-impl OfNode {
-    /// None yet.
-    pub fn new() -> Result<Self, BuildError> {
-        let recorder = recorder()?;
-        metrics::with_local_recorder(&recorder, || METRICS.iter().for_each(describe_one));
-        Ok(Self(recorder))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Gauges: how things stand, written when somebody asks or at a steady pace.
 
 use bravo_model::row::Flow;
-use bravo_model::{JobState, Name};
+use bravo_model::{JobState, Name, Time};
 
 use super::{labels, metric};
 use crate::ids::{GroupId, group_label};
@@ -16,6 +16,8 @@ pub struct PartitionSample {
     pub group: GroupId,
     /// Whether this node leads it.
     pub is_leader: bool,
+    /// Whether it leads, and a majority answered it lately.
+    pub has_quorum: bool,
     /// The term.
     pub term: u64,
     /// Index of the last entry in the log.
@@ -36,6 +38,7 @@ impl PartitionSample {
         let partition = SharedString::from(group_label(self.group));
         let pairs = [
             (metric::RAFT_IS_LEADER, u64::from(self.is_leader)),
+            (metric::RAFT_HAS_QUORUM, u64::from(self.has_quorum)),
             (metric::RAFT_TERM, self.term),
             (metric::RAFT_LAST_LOG, self.last_log),
             (metric::RAFT_LAST_PURGED, self.last_purged),
@@ -97,6 +100,61 @@ impl PoolSample<'_> {
         let agent_type = labels::queue(self.agent_type);
         gauge!(metric::SCALING_CURRENT, "agent_type" => agent_type.clone()).set(f64::from(self.current));
         gauge!(metric::SCALING_RECOMMENDED, "agent_type" => agent_type).set(f64::from(self.recommended));
+    }
+}
+
+/// When this node last gave a complete backup.
+#[derive(Debug, Clone, Copy)]
+pub struct BackupSample {
+    /// Milliseconds since 1970; 0: never.
+    pub completed_at: Time,
+}
+
+impl BackupSample {
+    /// Writes the gauge.
+    pub fn emit(self) {
+        gauge!(metric::BACKUP_COMPLETED).set(self.completed_at as f64 / 1_000.0);
+    }
+}
+
+/// The breakers of agent types.
+#[derive(Debug, Clone, Copy)]
+pub struct BreakerSample<'a> {
+    /// Types that have queues here.
+    pub known: &'a [Name],
+    /// Types whose breaker is open or half-open.
+    pub open: &'a [Name],
+}
+
+impl BreakerSample<'_> {
+    /// Writes the gauges.
+    pub fn emit(self) {
+        // The open ones come last, since types beyond the bound share a label.
+        for (types, value) in [(self.known, 0.0), (self.open, 1.0)] {
+            for agent_type in types {
+                gauge!(metric::BREAKER_OPEN, "agent_type" => labels::queue(agent_type.as_str())).set(value);
+            }
+        }
+    }
+}
+
+/// An agent that works at this node.
+#[derive(Debug, Clone, Copy)]
+pub struct AgentSample<'a> {
+    /// Its type.
+    pub agent_type: &'a str,
+    /// Its name; none for those beyond the bound.
+    pub agent_id: Option<&'a str>,
+    /// Jobs that it holds.
+    pub jobs: u32,
+}
+
+impl AgentSample<'_> {
+    /// Adds to a gauge of [`OfNode`](super::OfNode), which begins each answer with 0: agents may share their labels.
+    pub fn emit(self) {
+        let (agent_type, agent_id) =
+            (labels::queue(self.agent_type), self.agent_id.unwrap_or(labels::OTHER).to_owned());
+        gauge!(metric::TASK_QUEUE_SIZE, "agent_type" => agent_type, "agent_id" => agent_id).increment(self.jobs);
     }
 }
 
@@ -256,6 +314,7 @@ mod tests {
         let sample = PartitionSample {
             group: 4,
             is_leader: true,
+            has_quorum: false,
             term: 2,
             last_log: 9,
             last_purged: 5,
@@ -265,6 +324,7 @@ mod tests {
         };
         let text = recorded(|| sample.emit());
         assert!(text.contains(r#"bravo_raft_is_leader{partition="3"} 1"#), "{text}");
+        assert!(text.contains(r#"bravo_raft_has_quorum{partition="3"} 0"#), "{text}");
         assert!(text.contains(r#"bravo_raft_last_applied{partition="3"} 7"#), "{text}");
         assert!(text.contains(r#"bravo_raft_last_purged{partition="3"} 5"#), "{text}");
     }

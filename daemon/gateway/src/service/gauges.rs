@@ -7,9 +7,10 @@ use bravo_cluster::protocol::QueueCounts;
 use bravo_cluster::query;
 use bravo_cluster::raft::group::Group;
 use bravo_common::ids::{META_GROUP, group_name};
-use bravo_common::telemetry::samples::{Flows, PartitionSample, QueueSample};
+use bravo_common::telemetry::samples::{AgentSample, BackupSample, BreakerSample, Flows, PartitionSample, QueueSample};
 use bravo_model::{JobState, Name};
 
+use super::readiness;
 use crate::app::App;
 
 /// Counts what goes through queues from the moment on at which this node comes to lead their partitions.
@@ -33,13 +34,13 @@ fn begin_flows(app: &App, group: &Group) {
     }
 }
 
-/// Writes the gauges of partitions and queues.
+/// Writes the gauges of partitions, queues, breakers, agents and backups.
 pub(crate) fn refresh(app: &App) {
     let mut queues: BTreeMap<Name, Vec<(JobState, u64)>> = BTreeMap::new();
     let mut led: BTreeMap<u32, Flows> = BTreeMap::new();
     let mut oldest: BTreeMap<Name, u64> = BTreeMap::new();
     for group in app.cluster.groups() {
-        partition(group);
+        partition(app, group);
         if group.replica.group == META_GROUP || !group.replica.is_leader() {
             continue;
         }
@@ -55,13 +56,31 @@ pub(crate) fn refresh(app: &App) {
     }
     app.flows.publish(led);
     let definitions = app.definitions.get(&app.cluster);
-    let agent_type = |name: &Name| definitions.get(name)?.config.agent_type.as_ref().map(Name::to_string);
+    let agent_type = |name: &Name| definitions.get(name)?.config.agent_type.clone();
+    let type_of = |queue: &Name| agent_type(queue).unwrap_or_else(|| queue.clone());
+    let known: Vec<Name> = queues.keys().map(type_of).collect();
+    BreakerSample { known: &known, open: &app.dispatch.balance.types_held() }.emit();
     app.gauges.publish(queues.into_iter().map(|(name, jobs)| QueueSample {
-        agent_type: agent_type(&name),
+        agent_type: agent_type(&name).map(String::from),
         oldest_ready_ms: oldest.get(&name).copied().unwrap_or(0),
         queue: name.into(),
         jobs,
     }));
+    agents(app, type_of);
+    BackupSample { completed_at: app.backups.completed_at() }.emit();
+}
+
+fn agents(app: &App, type_of: impl Fn(&Name) -> Name) {
+    let named_max = app.limits.agent_labels_max as usize;
+    if named_max == 0 {
+        return;
+    }
+    for (place, seen) in app.dispatch.workers.list().into_iter().enumerate() {
+        // An agent that does not say what it is has the type of its first queue, as in the list of workers.
+        let Some(agent_type) = seen.agent_type.or_else(|| seen.queues.first().map(&type_of)) else { continue };
+        let agent_id = (place < named_max).then_some(seen.worker.as_str());
+        AgentSample { agent_type: agent_type.as_str(), agent_id, jobs: seen.in_flight }.emit();
+    }
 }
 
 fn by_state(queue: &QueueCounts) -> [(JobState, u64); 5] {
@@ -74,11 +93,12 @@ fn by_state(queue: &QueueCounts) -> [(JobState, u64); 5] {
     ]
 }
 
-fn partition(group: &Group) {
+fn partition(app: &App, group: &Group) {
     let log = group.log_status();
     let sample = PartitionSample {
         group: group.replica.group,
         is_leader: group.replica.is_leader(),
+        has_quorum: group.replica.is_leader() && readiness::silent(app, group).is_none(),
         term: log.term,
         last_log: log.last,
         last_purged: log.purged,

@@ -15,6 +15,7 @@
 
 mod chunks;
 mod format;
+mod last;
 mod missing;
 mod offline;
 mod pause;
@@ -30,10 +31,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bravo_cluster::Cluster;
-use bravo_model::{Code, Refusal};
+use bravo_model::{Code, Refusal, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::artifacts::Artifacts;
+use last::LastBackup;
 
 pub use format::Chunk;
 pub use missing::Missing;
@@ -50,13 +52,19 @@ pub struct Backups {
     /// Where they wait on their way.
     dir: PathBuf,
     turn: Arc<Semaphore>,
+    last: LastBackup,
 }
 
 impl Backups {
     /// Backups that wait in `dir` on their way.
     pub(crate) fn new(artifacts: &Arc<Artifacts>, dir: &Path) -> Arc<Self> {
         let (cluster, artifacts, turn) = (artifacts.cluster.clone(), artifacts.clone(), Arc::new(Semaphore::new(1)));
-        Arc::new(Self { cluster, artifacts, dir: dir.to_owned(), turn })
+        Arc::new(Self { cluster, artifacts, dir: dir.to_owned(), turn, last: LastBackup::read(dir) })
+    }
+
+    /// When this node last gave a backup that lacked nothing; 0: never.
+    pub fn completed_at(&self) -> Time {
+        self.last.at()
     }
 
     fn turn(&self) -> Result<OwnedSemaphorePermit, Refusal> {

@@ -82,7 +82,13 @@ impl Backups {
         self.cluster.tasks.spawn_request(async move {
             let sent = send(&this, stage, list, &out).await;
             let failed = match sent {
-                Ok(missing) if missing.count == 0 => None,
+                Ok(missing) if missing.count == 0 => {
+                    // There is room again when the connection has taken the last part, and none if the caller left.
+                    if out.0.reserve().await.is_ok() {
+                        this.last.note().await;
+                    }
+                    None
+                }
                 Ok(missing) => {
                     let some: Vec<String> = missing.artifacts.iter().take(TOLD_MAX).map(ToString::to_string).collect();
                     let (missing, some) = (missing.count, some.join(", "));

@@ -139,6 +139,11 @@ impl Balance {
         (state.as_str(), until)
     }
 
+    /// Types of agents whose breaker is not closed.
+    pub fn types_held(&self) -> Vec<Name> {
+        self.health.lock().types_held(self.now()).cloned().collect()
+    }
+
     /// Milliseconds until jobs of a queue are given again, if the breaker of its type of agent is not closed.
     pub(crate) fn held_ms(&self, cluster: &Cluster, queue: &Name) -> Option<u64> {
         let now = self.now();
