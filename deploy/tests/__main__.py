@@ -1,10 +1,9 @@
-"""Holds what deploy/ has for Kubernetes, nginx and k6 to the real programs, all on loopback.
+"""Holds what deploy/ has for Kubernetes, nginx, k6 and Prometheus to the real programs, all on loopback.
 
-    python3 deploy/tests [rules] [chart] [kubernetes] [nginx] [k6]
+    python3 deploy/tests [rules] [promtool] [grafana] [prometheus] [chart] [chart-monitoring] [kubernetes] [nginx] [k6]
 
-Needs target/debug/bravod, bravo and bravo-agent. What else is not installed is left out: nginx is Debian's, and conda-forge has
-etcd, kubernetes-server, kubernetes-client, kubernetes-helm, bubblewrap, k6 and grpcurl. BRAVO_KUBERNETES=1 demands all that the
-chart's tests need.
+Needs target/debug/bravod, bravo and bravo-agent. What else is not installed is left out: scripts/tools.sh installs it all.
+BRAVO_KUBERNETES=1 demands all that the chart's tests need.
 """
 
 import os
@@ -20,11 +19,14 @@ from pathlib import Path
 from typing import Any
 
 import chart
+import grafana
 import live
 import load
 import programs
+import promtool
 import proxy
 import rules
+import scraped
 import switches
 from nodes import bravo
 from plane import Plane, Refused
@@ -54,9 +56,34 @@ class Report:
 
 
 def of_rules(report: Report, _stack: ExitStack, _folder: Path) -> None:
-    """What Prometheus is given."""
+    """What Prometheus and Grafana are given, as text."""
     for case in rules.CASES:
         report.run(case)
+
+
+def of_promtool(report: Report, _stack: ExitStack, folder: Path) -> None:
+    """The rules, with series that are made up."""
+    for case in promtool.CASES:
+        report.run(case, folder)
+
+
+def of_grafana(report: Report, _stack: ExitStack, _folder: Path) -> None:
+    """The dashboard's schema."""
+    for case in grafana.CASES:
+        report.run(case)
+
+
+def of_prometheus(report: Report, stack: ExitStack, folder: Path) -> None:
+    """Rules and dashboard, with the series of three nodes."""
+    cluster = scraped.Scraped(stack, folder)
+    # Each goes on where the one before it ended.
+    all(report.run(case, cluster) for case in scraped.CASES)
+
+
+def of_the_charts_monitoring(report: Report, _stack: ExitStack, folder: Path) -> None:
+    """Rules and dashboard, as the chart has them."""
+    for case in promtool.CHART_CASES:
+        report.run(case, folder)
 
 
 def of_the_chart(report: Report, _stack: ExitStack, _folder: Path) -> None:
@@ -91,7 +118,11 @@ def of_k6(report: Report, stack: ExitStack, folder: Path) -> None:
 
 GROUPS = {
     "rules": (of_rules, []),
+    "promtool": (of_promtool, ["promtool"]),
+    "grafana": (of_grafana, [grafana.PYTHON]),
+    "prometheus": (of_prometheus, ["prometheus"]),
     "chart": (of_the_chart, ["helm"]),
+    "chart-monitoring": (of_the_charts_monitoring, ["helm", "promtool"]),
     "kubernetes": (of_kubernetes, ["helm", "kubectl", "etcd", "kube-apiserver", "kube-controller-manager", "bwrap"]),
     "nginx": (of_nginx, ["nginx"]),
     "k6": (of_k6, ["k6"]),

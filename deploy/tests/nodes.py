@@ -53,10 +53,10 @@ def bravo(*words: str) -> None:
     subprocess.run([programs.BUILT / "bravo", *words], check=True, capture_output=True, timeout=60)
 
 
-def is_ready(port: int) -> bool:
-    """Whether the node there can serve."""
+def is_ready(port: int, path: str = "/ready") -> bool:
+    """Whether the node there, or another server, can serve."""
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/ready", timeout=5) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=5) as answer:
             return bool(answer.status == 200)
     except OSError:
         return False

@@ -28,6 +28,13 @@ def found(name: str) -> Path:
     return Path(path)
 
 
+def output(*command: str) -> str:
+    """What a program prints, which must succeed."""
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
 def free_port() -> int:
     """A port of this machine that nobody has."""
     with socket.socket() as listener:

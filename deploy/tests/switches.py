@@ -11,7 +11,7 @@ from plane import Plane
 
 OTHERS = {
     "cert-manager.io/v1": ["Certificate", "Issuer"],
-    "monitoring.coreos.com/v1": ["ServiceMonitor"],
+    "monitoring.coreos.com/v1": ["PrometheusRule", "ServiceMonitor"],
     "keda.sh/v1alpha1": ["ScaledObject"],
 }
 """What other projects define."""
@@ -26,6 +26,7 @@ SWITCHES: dict[str, tuple[int, dict[str, Any]]] = {
         {"certificates": {"by": "secret", "secret": "ours"}, "auth": {"secret": "ours"}, "secrets": ["s3"]},
     ),
     "public-tls": (1, {"publicTls": {"secret": "ours"}, "serviceMonitor": {"enabled": True, "labels": {"a": "b"}}}),
+    "monitoring": (1, {"prometheusRule": {"enabled": True}, "grafanaDashboard": {"enabled": True}}),
     "pools": (
         1 + 1 + 1 + 1 + 2,
         {

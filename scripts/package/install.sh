@@ -21,6 +21,7 @@ contain() {
 install_archives() {
     (cd "$made" && sha256sum --check --quiet SHA256SUMS)
     tar --extract --file "$made"/bravo-*-linux-*.tar.gz --directory "$1" --strip-components=1
+    ls "$1"/{prometheus/{prometheus,bravo.alerts,bravo.rules}.yml,grafana/bravo.json} > /dev/null
 }
 use_archives() { PATH=$1:$PATH alone bravod --data-dir "$1/data"; }
 
@@ -58,6 +59,7 @@ install_debian() {
 use_debian() {
     podman exec --interactive debian sh -s < "$first_job"
     podman exec debian test -s /usr/share/bash-completion/completions/bravo
+    podman exec debian ls /usr/share/bravo/{prometheus/{prometheus,bravo.alerts,bravo.rules}.yml,grafana/bravo.json} > /dev/null
     podman exec debian systemd-analyze verify bravod.service bravo-agent@codegen-1.service
     podman exec debian sh -ec '
         # A configuration in /etc takes over: here with the data of before, at another port.

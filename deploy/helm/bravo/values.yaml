@@ -96,6 +96,22 @@ serviceMonitor:
   interval: 30s
   # Labels by which Prometheus finds it.
   labels: {}
+# Alerts and recording rules for that operator. They need the serviceMonitor.
+prometheusRule:
+  # Whether there are any.
+  enabled: false
+  # Labels by which Prometheus finds them.
+  labels: {}
+  # Names of alerts to leave out.
+  without: []
+  # Where your people read the manual's page on monitoring; each alert links to its paragraph there.
+  runbook: docs/monitoring.md
+# The dashboard for Grafana, as a ConfigMap.
+grafanaDashboard:
+  # Whether there is one.
+  enabled: false
+  # Labels by which the sidecar of Grafana finds it.
+  labels: { grafana_dashboard: "1" }
 
 # Pools of agents by type, each with what differs from agentDefaults: {codegen: {max: 30}}.
 agents: {}
