@@ -12,7 +12,7 @@ use bravo_common::telemetry::events::ScalingDecided;
 use bravo_common::telemetry::samples::PoolSample;
 use bravo_model::scaling::{Mode, ScalingPolicy};
 use bravo_model::{Command, Envelope, Name, Time, view};
-use bravo_scaling::{State, refit};
+use bravo_scaling::State;
 use bytes::Bytes;
 
 use super::look::{Load, Look, Totals};
@@ -166,8 +166,7 @@ impl Brain {
             .beside(move |brain| {
                 let until = Instant::now() + budget;
                 for pool in brain.pools.values_mut().filter(|pool| pool.controller.wants_refit()) {
-                    let model = refit(&pool.controller.state().history, pool.controller.lead());
-                    pool.controller.adopt(model);
+                    pool.controller.refit();
                     if Instant::now() >= until {
                         break;
                     }

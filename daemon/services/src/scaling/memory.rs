@@ -1,12 +1,14 @@
 //! What a controller learned, and what is remembered of the nodes, as it is kept in meta: a format number, then postcard,
 //! packed. Both know how long their ticks are: with others they mean nothing.
+//!
+//! What was learned of events follows the rest of a controller's memory. Version 0.4.0 reads as far as it knows and ignores
+//! what follows, so the format number is the same.
 
 use bravo_model::Time;
 use bravo_model::limits::SCALING_MEMORY_BYTES_MAX;
 use bravo_scaling::{History, State};
 use bytes::Bytes;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use super::look::Totals;
 use super::own;
@@ -21,12 +23,14 @@ const LEVEL: i32 = 3;
 
 /// Packs what was learned, and what had gone through the queues by then; none if it is too large to be kept.
 pub(super) fn pack(tick_ms: u64, state: &State, totals: &Totals) -> Option<Bytes> {
-    packed(FORMAT, &(tick_ms, state, totals))
+    packed(FORMAT, &(tick_ms, state, totals, &state.events)).or_else(|| packed(FORMAT, &(tick_ms, state, totals)))
 }
 
 /// Unpacks it; none if it is of other ticks.
 pub(super) fn unpack(tick_ms: u64, bytes: &[u8]) -> Option<(State, Totals)> {
-    let (of_ms, state, totals) = unpacked::<(u64, State, Totals)>(FORMAT, bytes)?;
+    let plain = unpacked(FORMAT, bytes)?;
+    let ((of_ms, mut state, totals), rest) = postcard::take_from_bytes::<(u64, State, Totals)>(&plain).ok()?;
+    state.events = postcard::from_bytes(rest).unwrap_or_default();
     (of_ms == tick_ms).then_some((state, totals))
 }
 
@@ -37,7 +41,7 @@ pub(super) fn pack_own(tick_ms: u64, at: Time, memory: [&History; 3]) -> Option<
 
 /// Unpacks it; none if it is of other ticks.
 pub(super) fn unpack_own(tick_ms: u64, bytes: &[u8]) -> Option<own::Memory> {
-    let (of_ms, at, gauges) = unpacked::<(u64, Time, [History; 3])>(FORMAT_OWN, bytes)?;
+    let (of_ms, at, gauges) = postcard::from_bytes::<(u64, Time, [History; 3])>(&unpacked(FORMAT_OWN, bytes)?).ok()?;
     (of_ms == tick_ms).then_some(own::Memory { at: Some(at), gauges })
 }
 
@@ -47,15 +51,14 @@ fn packed(format: u8, what: &impl Serialize) -> Option<Bytes> {
     (bytes.len() <= SCALING_MEMORY_BYTES_MAX).then(|| bytes.into())
 }
 
-fn unpacked<T: DeserializeOwned>(format: u8, bytes: &[u8]) -> Option<T> {
+fn unpacked(format: u8, bytes: &[u8]) -> Option<Vec<u8>> {
     let packed = bytes.strip_prefix(&[format])?;
-    let plain = zstd::bulk::decompress(packed, UNPACKED_MAX).ok()?;
-    postcard::from_bytes(&plain).ok()
+    zstd::bulk::decompress(packed, UNPACKED_MAX).ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use bravo_scaling::{Controller, Observation, Settings};
+    use bravo_scaling::{Controller, Event, Observation, Settings};
 
     use super::*;
 
@@ -89,6 +92,23 @@ mod tests {
         assert_eq!((memory.at, memory.gauges), (Some(7), [history.clone(), history.clone(), history]));
         assert!(unpack_own(1_000, &bytes).is_none(), "of other ticks");
         assert_eq!(unpack(15_000, &bytes), None);
+    }
+
+    #[test]
+    fn what_was_learned_of_events_comes_back_and_version_0_4_reads_and_writes_the_rest() {
+        let mut controller = Controller::new(Settings::default());
+        controller.expect([Event { name: "sale".into(), from_s: 300.0, until_s: 600.0, factor: 3.0 }]);
+        for tick in 0..80 {
+            let arrivals = if (21..=40).contains(&tick) { 9 } else { 3 };
+            controller.step(&Observation { t: f64::from(tick) * 15.0, arrivals, ..Observation::default() });
+        }
+        let (state, totals) = (controller.state().clone(), Totals::default());
+        let bytes = pack(15_000, &state, &totals).unwrap();
+        assert_eq!(unpack(15_000, &bytes), Some((state.clone(), totals)));
+        let (_, old, _): (u64, State, Totals) = postcard::from_bytes(&unpacked(FORMAT, &bytes).unwrap()).unwrap();
+        assert!(old.history == state.history && old.events != state.events);
+        let of_old = packed(FORMAT, &(15_000_u64, &old, &totals)).unwrap();
+        assert_eq!(unpack(15_000, &of_old), Some((old, totals)));
     }
 
     #[test]
