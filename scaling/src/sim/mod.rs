@@ -2,6 +2,7 @@
 //! which jobs come late.
 
 mod clairvoyant;
+mod family;
 mod file;
 mod pool;
 mod report;
@@ -9,6 +10,7 @@ mod svg;
 mod trace;
 
 pub use clairvoyant::{World, clairvoyant};
+pub use family::{FAMILIES, Family, JUDGED_FROM};
 pub use pool::{Jobs, Pool};
 pub use report::{Backtest, Report, Step, backtest};
 pub use svg::svg;

@@ -97,7 +97,7 @@ impl Default for Making {
 }
 
 /// The draw with number `n`, evenly between 0 and 1 (splitmix64).
-fn draw(seed: u64, n: u64) -> f64 {
+pub(super) fn draw(seed: u64, n: u64) -> f64 {
     let mut z = seed.wrapping_mul(0xd134_2543_de82_ef95).wrapping_add(n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -141,7 +141,7 @@ impl Trace {
     }
 
     /// What counts are multiplied with so that the pool that is asked for comes out.
-    fn scale(&self, means: &[f64], peak: f64) -> f64 {
+    pub(super) fn scale(&self, means: &[f64], peak: f64) -> f64 {
         let load: Vec<f64> = self.counts.iter().zip(means).map(|(n, mean)| n * mean / self.bin_s).collect();
         let width = ((300.0 / self.bin_s).round() as usize).clamp(1, load.len().max(1));
         let mut smooth: Vec<f64> = load.windows(width).map(|near| near.iter().sum::<f64>() / width as f64).collect();
