@@ -67,7 +67,7 @@ impl Gauge {
 
     /// What is expected until a quarter of an hour from now; nothing before the first value.
     pub fn expected(&self, tick_s: f64) -> Vec<Expected> {
-        let (near, far) = (self.model.near(), self.model.far());
+        let (near, far) = (self.model.near_measured(), self.model.far());
         if near.is_empty() {
             return Vec::new();
         }

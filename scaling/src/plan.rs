@@ -5,6 +5,8 @@
 //! exponential tail of Erlang C with Allen and Cunneen's correction. Sizes are then compared as a newsvendor
 //! compares orders: agents that idle against jobs that come late, both in agents.
 
+use std::sync::LazyLock;
+
 use crate::erlang::{Variability, normal, smallest_pool, waiting_chance};
 use crate::forecast::Chance;
 
@@ -18,7 +20,9 @@ const STEPS_MAX: usize = 40;
 
 /// The load of a cell of the grid on which distributions are put, in agents. Cells are 16 % wide.
 fn load(cell: usize) -> f64 {
-    (-2.5 + cell as f64 * 0.15).exp() - 0.05
+    static LOADS: LazyLock<[f64; CELLS]> =
+        LazyLock::new(|| std::array::from_fn(|cell| (-2.5 + cell as f64 * 0.15).exp() - 0.05));
+    LOADS[cell]
 }
 
 fn cell(load: f64) -> usize {
@@ -148,15 +152,22 @@ impl Planner {
         for chance in ask.chances {
             grid[cell((chance.arrivals * to_load).max(ask.known.1))] += chance.share;
         }
-        let losses: Vec<_> = (ask.min..=ask.max).map(|want| self.loss(&grid, want, ask)).collect();
-        let cost = |i: usize| f64::from(ask.min) + i as f64 + ask.price * losses[i].0;
-        let best = (0..losses.len()).min_by(|a, b| cost(*a).total_cmp(&cost(*b))).unwrap_or(0);
         let median = (crate::forecast::quantile(ask.chances, 0.5) * to_load).max(ask.known.1);
         let of = Variability { arrivals: 1.0, service: ask.job.scv };
         let floor = smallest_pool(median, ask.job.service_s, of, ask.late_s, 0.05, ask.min, ask.max);
-        let agents = (ask.min + best as u32).max(floor);
-        let late_of = |agents: u32| losses[(agents - ask.min) as usize].1;
-        let late_with_less = (agents > ask.min).then(|| late_of(agents - 1));
-        Plan { agents, late: late_of(agents), late_with_less, floor }
+        let (mut agents, mut late, mut least) = (floor, 0.0, f64::INFINITY);
+        for want in floor..=ask.max {
+            // From here on the agents alone cost more than the best pool with its late jobs.
+            if f64::from(want) >= least {
+                break;
+            }
+            let (loss, share) = self.loss(&grid, want, ask);
+            let cost = f64::from(want) + ask.price * loss;
+            if cost < least {
+                (agents, late, least) = (want, share, cost);
+            }
+        }
+        let late_with_less = (agents > ask.min).then(|| self.loss(&grid, agents - 1, ask).1);
+        Plan { agents, late, late_with_less, floor }
     }
 }

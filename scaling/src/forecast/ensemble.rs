@@ -168,7 +168,7 @@ impl Ensemble {
 /// The arrivals below which a share of `level` of the chances lies.
 pub fn quantile(chances: &[Chance], level: f64) -> f64 {
     let mut sorted: Vec<_> = chances.iter().filter(|chance| chance.share > 0.0).collect();
-    sorted.sort_by(|a, b| a.arrivals.total_cmp(&b.arrivals));
+    sorted.sort_unstable_by(|a, b| a.arrivals.total_cmp(&b.arrivals));
     let mut sum = 0.0;
     for chance in &sorted {
         sum += chance.share;

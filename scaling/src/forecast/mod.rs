@@ -1,5 +1,6 @@
 //! Forecasts of arrivals, as distributions, from the history alone.
 
+mod course;
 mod ensemble;
 mod expert;
 mod histogram;

@@ -1,6 +1,7 @@
 //! All that is learned of one agent type's arrivals. A model is a function of the history: `refit` may run
 //! anywhere, and `adopt` brings its result up to date with what came meanwhile.
 
+use super::course::Course;
 use super::ensemble::{Chance, Ensemble, OUTSIDE};
 use super::season::{forecast, seasons};
 use super::trend::Trend;
@@ -24,6 +25,7 @@ const FIT_EVERY_MAX: u64 = 5760;
 pub struct Model {
     lead: usize,
     near: Ensemble,
+    course: Course,
     far: Ensemble,
     seasons: Vec<usize>,
     trend: Trend,
@@ -38,8 +40,9 @@ pub fn refit(history: &History, lead: usize) -> Model {
     let seasons = seasons(&counts);
     let trend = Trend::fit(&counts, history.first_rollup(), &seasons);
     let near = Ensemble::new(lead, WINDOW, &MEMORIES, &rhythm::rhythms(&ticks), history.first());
+    let course = Course::new(lead, WINDOW, near.rhythms());
     let far = Ensemble::new(SLOW_LEAD, 1, &SLOW_MEMORIES, &[], history.first_rollup());
-    let mut model = Model { lead, near, far, seasons, trend: Trend::default(), fitted: history.seen };
+    let mut model = Model { lead, near, course, far, seasons, trend: Trend::default(), fitted: history.seen };
     let past = Past { rollups, first: history.first_rollup() };
     for (i, arrivals) in ticks.into_iter().enumerate() {
         let seen = history.first() + i as u64 + 1;
@@ -113,6 +116,7 @@ impl Model {
         let target = (seen as f64 + self.lead as f64 + WINDOW as f64 / 2.0) / ROLLUP_TICKS as f64 - 0.5;
         let outside = self.outside(target, past).map(|forecast| forecast.map(|rollup| rollup * scale));
         self.near.learn(arrivals, outside);
+        self.course.learn(arrivals, outside[0]);
     }
 
     fn learn_rollup(&mut self, arrivals: f64, seen: u64, past: &Past<'_>) {
@@ -122,6 +126,11 @@ impl Model {
 
     /// What may arrive in the window that the next decision is for.
     pub fn near(&self) -> Vec<Chance> {
+        self.course.mix(self.near.chances())
+    }
+
+    /// The same for what is measured and not counted, and so has no Poisson noise.
+    pub(crate) fn near_measured(&self) -> Vec<Chance> {
         self.near.chances()
     }
 
