@@ -24,7 +24,7 @@ use crate::settings::{Behaviour, Policy, Settings};
 use crate::shadow::Shadow;
 use crate::threshold;
 use crate::usage::Usage;
-use crate::words::agents;
+use crate::words::{agents, at_work};
 
 /// Ticks until a forecast rests on anything, and seconds: with short ticks a single job in one of them is many agents'
 /// worth, and what is believed before anything was seen would fill the pool.
@@ -224,9 +224,7 @@ impl Controller {
         let (min, max) = self.bounds();
         let now = seen.replicas.max(1);
         let busy_s = self.busy_s(seen);
-        // Roll-ups that came from elsewhere are no ticks.
-        let ticks = self.state.history.ticks().len();
-        let early = ticks < TICKS_MIN || (ticks as f64) * self.settings.tick_s < SEEN_MIN_S;
+        let early = self.ticks_to_forecast() > 0;
         let mut blocks = self.settings.behaviour.unwrap_or(Behaviour::KUBERNETES);
         if early && self.settings.behaviour.is_none() && self.settings.policy == Policy::Predictive {
             // A new pool has had no time to go to and fro, and its first jobs wait.
@@ -240,15 +238,9 @@ impl Controller {
         advice.fallback = early || self.state.near.verdict().is_some();
         (advice.replicas, advice.why) = match self.settings.policy {
             Policy::Threshold => threshold::decide(seen, min, max),
-            Policy::Reactive => (
-                reactive,
-                format!(
-                    "{}: 70 % use is aimed at, with {} of {now} busy and {} waiting",
-                    agents(reactive),
-                    seen.busy,
-                    seen.queue
-                ),
-            ),
+            Policy::Reactive => {
+                (reactive, format!("{}: {}; the policy aims at 70 % use", agents(reactive), at_work(seen)))
+            }
             Policy::Predictive if advice.fallback => (reactive, self.excuse(seen, reactive)),
             Policy::Predictive => {
                 let plan = self.plan(seen, &chances);
@@ -286,6 +278,12 @@ impl Controller {
         self.state.boot.request(seen, advice.replicas);
         self.state.last = Some((seen.t, seen.busy));
         advice
+    }
+
+    /// Ticks until enough was seen to forecast from. Roll-ups that came from elsewhere are no ticks.
+    fn ticks_to_forecast(&self) -> usize {
+        let needed = TICKS_MIN.max((SEEN_MIN_S / self.settings.tick_s).ceil() as usize);
+        needed.saturating_sub(self.state.history.ticks().len())
     }
 
     /// The bounds of a pool that is not empty.

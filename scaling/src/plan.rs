@@ -10,7 +10,8 @@ use std::sync::LazyLock;
 use crate::erlang::{Variability, normal, smallest_pool, waiting_chance};
 use crate::forecast::Chance;
 
-const CELLS: usize = 40;
+/// Cells of the grid: they reach twice as far as the largest pool.
+const CELLS: usize = 58;
 /// Seconds for which a load is followed, once the decision shows.
 const AHEAD_S: f64 = 30.0;
 /// How much of a late job work that merely piles up is worth: what waits at the end will be late later.

@@ -51,7 +51,10 @@ fn every_recommendation_says_why_with_its_numbers() {
 fn a_controller_without_history_falls_back_to_the_plain_rule_and_says_so() {
     let mut controller = Controller::new(Settings::default());
     let first = controller.tick(&seen(0, 5, 2));
-    assert!(first.fallback && first.why.contains("plain reactive rule"), "{}", first.why);
+    let why = "2 are busy and no job waits; the pool follows the current load until the forecast begins, in 2 min";
+    assert!(first.fallback && first.why.ends_with(why), "{}", first.why);
+    let second = controller.tick(&seen(1, 5, 2)).why;
+    assert!(second.ends_with("begins, in 105 s"), "{second}");
     let (mut later, replicas) = steady(Settings::default(), 100, 6.0);
     assert!(!later.tick(&seen(100, 6, replicas)).fallback);
 }
@@ -83,7 +86,7 @@ fn a_sentence_says_which_bound_decided() {
     let single = told(Settings { min: 1, max: 1, start_delay_p95_ms: 100, ..Settings::default() }, 1.0);
     assert!(single.starts_with("1 agent: ") && single.contains("later than 100 ms"), "{single}");
     let idle = told(Settings::default(), 0.0);
-    assert!(idle.contains("did over 100 times as badly"), "{idle}");
+    assert!(idle == "2 agents: none is busy and no job waits; no jobs have arrived lately", "{idle}");
 }
 
 #[test]
@@ -305,7 +308,7 @@ fn roll_ups_from_elsewhere_without_any_ticks_are_too_little_to_forecast_from() {
     let settings = Settings::default();
     let mut controller = Controller::resume(settings.clone(), State::of_past(&settings, &past));
     let advice = controller.tick(&seen(0, 2, 2));
-    assert!(advice.fallback && advice.why.ends_with(": 0 ticks are too little to forecast from"), "{}", advice.why);
+    assert!(advice.fallback && advice.why.ends_with("until the forecast begins, in 2 min"), "{}", advice.why);
 }
 
 #[test]

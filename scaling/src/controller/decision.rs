@@ -5,7 +5,7 @@ use crate::Observation;
 use crate::advice::Recommendation;
 use crate::forecast::{Chance, WINDOW};
 use crate::plan::{Job, Plan, Question};
-use crate::words::{agents, time};
+use crate::words::{agents, at_work, span, time, waiting};
 
 /// Below this cost relative to the plain rule the price of a late job rises, by so much for each unit below.
 const CHEAP: f64 = 0.92;
@@ -13,6 +13,8 @@ const CHEAP_STEEPNESS: f64 = 2.0;
 /// By how much it falls for each unit above `Settings::dear`, and what share of it is left at least.
 const DEAR_STEEPNESS: f64 = 8.0;
 const PRICE_SHARE_MIN: f64 = 0.25;
+/// Arrivals a tick below which a pool is called idle.
+const IDLE: f64 = 0.01;
 
 impl Controller {
     /// The price of a late job: lower where ours already costs more than the plain rule would, higher where it
@@ -52,35 +54,33 @@ impl Controller {
         })
     }
 
+    /// Why the reactive rule decides in place of a forecast.
     pub(super) fn excuse(&self, seen: &Observation, count: u32) -> String {
-        let agents = format!("{}, with {} busy and {} waiting,", agents(count), seen.busy, seen.queue);
-        match self.state.near.verdict() {
-            // Where nothing comes the plain rule is never wrong, and no ratio says anything.
-            Some(ratio) => {
-                let times = if ratio > 100.0 { "over 100".to_owned() } else { format!("{ratio:.2}") };
-                format!("{agents} by the plain reactive rule: lately the forecast did {times} times as badly as it")
-            }
-            None => format!(
-                "{agents} by the plain reactive rule: {} ticks are too little to forecast from",
-                self.state.history.ticks().len()
-            ),
-        }
+        let left_s = self.ticks_to_forecast() as f64 * self.settings.tick_s;
+        let why = if left_s > 0.0 {
+            format!("the pool follows the current load until the forecast begins, in {}", span(left_s))
+        } else if self.model.level() < IDLE {
+            "no jobs have arrived lately".to_owned()
+        } else {
+            "the pool follows the current load, since the forecast has been too far off lately".to_owned()
+        };
+        format!("{}: {}; {why}", agents(count), at_work(seen))
     }
 
     pub(super) fn reason(&self, seen: &Observation, plan: &Plan, advice: &Recommendation) -> String {
-        let in_s = self.state.boot.mean_s() + self.settings.tick_s;
         let less = match plan.late_with_less {
             Some(late) => format!("with one agent less {:.1} %", late * 100.0),
             None if self.settings.min == 0 => "without any agent all".to_owned(),
             None => "and the policy allows no fewer agents".to_owned(),
         };
         format!(
-            "{}: in {in_s:.0} s {:.1} agents' worth of jobs of {} is expected, {:.1} at most nine times in ten, and {} wait; {:.1} % would start later than {}, {less}",
+            "{}: work for {:.1} to {:.1} agents is expected in {}, a job takes {}, and {}; {:.1} % would start later than {}, {less}",
             agents(plan.agents),
             advice.p50,
+            advice.p90.max(advice.p50),
+            span(self.state.boot.mean_s() + self.settings.tick_s),
             time(self.state.service.mean_s()),
-            advice.p90,
-            seen.queue,
+            waiting(seen.queue),
             plan.late * 100.0,
             time(self.settings.late_s()),
         )

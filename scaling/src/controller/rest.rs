@@ -5,6 +5,7 @@ use super::Controller;
 use crate::Observation;
 use crate::forecast::{Chance, mean};
 use crate::settings::Behaviour;
+use crate::words::span;
 
 impl Controller {
     /// Why the pool goes without any agent now, if it does.
@@ -31,10 +32,8 @@ impl Controller {
             return None;
         }
         let idle_s = seen.t - *self.needed_at.get_or_insert(seen.t);
-        (seen.replicas == 0 || idle_s >= calm_s).then(|| {
-            format!(
-                "0 agents: 0 jobs wait or are worked on, {foreseen:.2} agents' worth is expected, and so it was for {idle_s:.0} s"
-            )
-        })
+        let since = if idle_s > 0.0 { format!(", as for the last {}", span(idle_s)) } else { String::new() };
+        (seen.replicas == 0 || idle_s >= calm_s)
+            .then(|| format!("0 agents: no job waits, runs or is about to arrive{since}; the next job starts an agent"))
     }
 }

@@ -95,7 +95,7 @@ async fn a_pool_grows_before_the_jobs_come_and_is_drained_when_they_are_done() {
     within(Duration::from_secs(15), "the new leader has looked", || async {
         let scaling = get(&procs, &path).await;
         let why = scaling["why"].as_str().unwrap_or_default();
-        assert!(!why.contains("too little"), "the new leader goes on with what the old one learned: {why}");
+        assert!(!why.contains("forecast begins"), "the new leader goes on with what the old one learned: {why}");
         scaling["at"].as_str() > there["at"].as_str() && !why.contains("nobody has looked")
     })
     .await;
