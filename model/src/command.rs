@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::Time;
 use crate::artifact::{ArtifactPath, PutArtifact};
 use crate::audit::NewEntry;
+use crate::bulk;
 pub use crate::envelope::{Envelope, Idempotency};
 use crate::id::Name;
 use crate::job::{JobState, Payload};
@@ -280,6 +281,14 @@ pub enum Command {
     SpawnWorkflow(Box<run::SpawnWorkflow>),
     /// Rules 4, meta: gives the cluster the secret that signs its links, unless it has one.
     SetLinkSecret(run::LinkSecret),
+    /// Rules 5: starts a workflow with metadata, JSON object text.
+    StartWorkflowWith(Box<NewWorkflow>, Bytes),
+    /// Rules 5: the same as a child of a run.
+    SpawnWorkflowWith(Box<run::SpawnWorkflow>, Bytes),
+    /// Rules 5: takes in the job of a bulk action, with [`bulk::Mandate::last_seqs`].
+    StartBulk(Box<NewJob>, Vec<u64>),
+    /// Rules 5: carries a bulk action out on some jobs; each stands for itself.
+    ChangeEach(bulk::Action, Vec<bulk::Found>),
 }
 
 /// Leases of a queue whose limits hold at its home, for jobs that are in another partition.
@@ -557,8 +566,11 @@ pub struct NodeRecord {
 impl Command {
     /// Whether it brings what is kept from then on, and is not part of work under way.
     pub fn brings_what_is_new(&self) -> bool {
-        use Command::{Enqueue, PutArtifact, PutSchedule, PutTemplate, StartWorkflow};
-        matches!(self, Enqueue(_) | StartWorkflow(_) | PutTemplate(_) | PutSchedule(_) | PutArtifact(_))
+        use Command::{Enqueue, PutArtifact, PutSchedule, PutTemplate, StartWorkflow, StartWorkflowWith};
+        matches!(
+            self,
+            Enqueue(_) | StartWorkflow(_) | StartWorkflowWith(..) | PutTemplate(_) | PutSchedule(_) | PutArtifact(_)
+        )
     }
 }
 
@@ -610,6 +622,7 @@ mod tests {
             (63, Command::Park(Vec::new())),
             (66, Command::RetryFrom(run::Retry { seq: 0, from: String::new() })),
             (68, Command::SetLinkSecret(run::LinkSecret([0; 32]))),
+            (72, Command::ChangeEach(bulk::Action::Cancel, Vec::new())),
         ];
         for (number, command) in numbered {
             let bytes = Envelope::plain(command.clone()).encode();

@@ -95,6 +95,9 @@ impl State<'_> {
         }
         self.run_removed(job);
         self.txn.delete(&table::by_seq(tag::PAYLOAD, job.seq));
+        if job.queue.as_str() == crate::bulk::QUEUE {
+            self.txn.delete(&table::by_seq(tag::BULK, job.seq));
+        }
         if job.unique_key.is_some() {
             self.txn.delete(&table::by_seq(tag::SHARED, job.seq));
         }

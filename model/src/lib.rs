@@ -17,13 +17,16 @@
 
 mod apply;
 pub mod artifact;
+mod attributes;
 pub mod audit;
 mod backoff;
 mod bucket;
+pub mod bulk;
 pub mod code;
 pub mod command;
 mod envelope;
 mod fair;
+pub mod filter;
 mod finish;
 mod footprint;
 pub mod grown;
@@ -35,6 +38,7 @@ pub mod job;
 pub mod key;
 pub mod lifecycle;
 pub mod limits;
+mod metadata;
 mod pick;
 pub mod queue;
 pub mod quota;

@@ -95,6 +95,16 @@ pub const TEMPLATE_QUERY_BYTES_MAX: usize = 256;
 pub const LIST_SCAN_MAX: usize = 20_000;
 /// Rows that one page of a list may return.
 pub const LIST_PAGE_MAX: usize = 1_000;
+/// Values of attributes by which one job or workflow is indexed. One with more is looked at by every search for any.
+pub const ATTRIBUTES_INDEXED_MAX: usize = 16;
+/// Bytes of a filter.
+pub const FILTER_BYTES_MAX: usize = 4_096;
+/// Conditions of a filter.
+pub const FILTER_TESTS_MAX: usize = 32;
+/// Values in one list of a filter.
+pub const FILTER_VALUES_MAX: usize = 100;
+/// Jobs that one command of a bulk action changes.
+pub const BULK_BATCH_MAX: usize = 250;
 
 /// Tasks of one workflow, added ones included.
 pub const WORKFLOW_TASKS_MAX: usize = 10_000;

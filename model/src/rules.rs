@@ -10,7 +10,7 @@
 //! | 2 | schedules tick when the leader says, see [`crate::schedule`]; a whole group can be paused |
 //! | 3 | expressions compare what has an order and keep whole numbers; inputs that are none; lost leases and retries leave progress; webhooks may have two secrets, and try for three days |
 //! | 4 | runs, see [`crate::run`]; unique keys that hold while their jobs are kept |
-//! | 5 | attributes to search by; events that scaling expects |
+//! | 5 | attributes to search by, metadata of workflows, bulk actions; children are in their parent's trace; events that scaling expects |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -53,6 +53,8 @@ const RAISE: u32 = 59;
 const SET_TIMETABLES: u32 = 61;
 /// The last command of rules 4.
 const SET_LINK_SECRET: u32 = 68;
+/// The last command of rules 5.
+const LAST_OF_RULES_5: u32 = 72;
 
 /// The rules of one group, as they are kept there; none: the first ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +113,7 @@ pub(crate) fn of_command(number: u32) -> Option<u32> {
         0..=RAISE => Some(OLDEST),
         number if number <= SET_TIMETABLES => Some(TIMETABLES),
         number if number <= SET_LINK_SECRET => Some(RUNS),
+        number if number <= LAST_OF_RULES_5 => Some(ATTRIBUTES),
         _ => None,
     }
 }

@@ -20,6 +20,8 @@
 //! | 15 FAILED | seq | [`FailedAttempt`]s, and the hashes of the progress that there was | as the job, once an attempt failed |
 //! | 14 SHARED | seq | - | as the job, once another call was answered with it |
 //! | 13 STATE | #q state seq | - | as the job is in that state |
+//! | 16 JOB_ATTRIBUTE | h16(name, value) seq | - | as the job, if it came by rules 5 |
+//! | 17 BULK | seq | [`Mandate`](crate::bulk::Mandate) | as the job |
 //! | 20 READY | #q 9-priority lane(u64) slot ready_seq | `u64` seq | while the job is [`Place::Open`] |
 //! | 21 PARKED | #q h16(project, key) 9-priority ready_seq | `u64` seq | while it is [`Place::Parked`] |
 //! | 22 SLOT | #q h16(project, key) | [`Slot`] | while jobs of the key are leased, parked or returned |
@@ -61,6 +63,8 @@
 //! | 71 BY_PROJECT | h16(project) status newest-first(wf) | - | likewise |
 //! | 72 BY_TEMPLATE | h16(template) status newest-first(wf) | - | likewise |
 //! | 73 UNPREPARED | wf task item | JSON text: a sub-workflow's input | until its template has said what it makes of it |
+//! | 74 WORKFLOW_METADATA | wf | JSON text | as the workflow, if it has any |
+//! | 75 WORKFLOW_ATTRIBUTE | h16(name, value) wf | - | as its metadata |
 //! | 50 NODE | id | [`crate::command::NodeRecord`] | meta group; until deleted |
 //! | 51 CLUSTER | - | its number | meta group; for ever |
 //! | 52 DEFINITION | h16(queue) | [`QueueDefinition`] | meta group; until deleted |
@@ -195,6 +199,8 @@ pub mod tag {
     pub const STATE: u8 = 0x13;
     pub const SHARED: u8 = 0x14;
     pub const FAILED: u8 = 0x15;
+    pub const JOB_ATTRIBUTE: u8 = 0x16;
+    pub const BULK: u8 = 0x17;
     pub const READY: u8 = 0x20;
     pub const PARKED: u8 = 0x21;
     pub const SLOT: u8 = 0x22;
@@ -237,6 +243,8 @@ pub mod tag {
     pub const BY_PROJECT: u8 = 0x71;
     pub const BY_TEMPLATE: u8 = 0x72;
     pub const UNPREPARED: u8 = 0x73;
+    pub const WORKFLOW_METADATA: u8 = 0x74;
+    pub const WORKFLOW_ATTRIBUTE: u8 = 0x75;
     pub const ARTIFACT: u8 = 0x80;
     pub const ARTIFACT_VERSION: u8 = 0x81;
     pub const ARTIFACT_LIST: u8 = 0x82;

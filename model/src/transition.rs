@@ -22,6 +22,9 @@ impl State<'_> {
     pub(crate) fn transition(&mut self, old: Option<&Job>, new: Option<&Job>) {
         let Some(hashes) = new.or(old).map(Hashes::of) else { return };
         let slot = self.write(old, new, &hashes);
+        if let (None, Some(job)) | (Some(job), None) = (old, new) {
+            self.index_attributes(tag::JOB_ATTRIBUTE, job.seq, &job.metadata, new.is_some());
+        }
         self.count_delivery(old, new);
         self.note_failure(old, new);
         if self.is_followed()

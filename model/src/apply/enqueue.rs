@@ -174,6 +174,9 @@ fn check_call(jobs: &[NewJob]) -> Result<(), Refusal> {
 
 fn check(job: &NewJob, now: Time, rules: u32) -> Result<(), Refusal> {
     webhook::refuse_queue("queue", &job.queue)?;
+    if rules >= crate::rules::ATTRIBUTES {
+        crate::bulk::refuse_queue("queue", &job.queue)?;
+    }
     let bytes = job.payload.bytes.len();
     if bytes > limits::PAYLOAD_BYTES_MAX {
         let detail = format!("payload: at most {} bytes, this one has {bytes}", limits::PAYLOAD_BYTES_MAX);

@@ -7,6 +7,7 @@
 mod ack;
 mod artifacts;
 mod audit;
+mod bulk;
 mod cancel;
 mod cluster;
 mod definitions;
@@ -33,6 +34,8 @@ mod withdraw;
 pub(crate) mod workflow;
 
 pub(crate) use webhooks::Hooks;
+
+use bytes::Bytes;
 
 use crate::code::{Code, Refusal};
 use crate::command::{Command, Entry, Envelope};
@@ -143,7 +146,7 @@ impl State<'_> {
             Command::DeleteWebhook { project, name } => self.delete_webhook(&project, &name, effects),
             Command::SetWebhook(subscription) => Ok(self.set_webhook(*subscription)),
             Command::ForgetWebhook { project, name, version } => Ok(self.forget_webhook(&project, &name, version)),
-            Command::StartWorkflow(new) => self.start_workflow(*new),
+            Command::StartWorkflow(new) => self.start_workflow(*new, Bytes::new()),
             Command::CancelWorkflow(seq) => self.cancel_workflow(seq),
             Command::PauseWorkflow { seq, paused } => self.pause_workflow(seq, paused),
             Command::RetryWorkflow(seq) => self.retry_workflow(seq),
@@ -177,8 +180,12 @@ impl State<'_> {
             Command::Spawn(spawn) => self.spawn(*spawn),
             Command::Tell(tell) => self.tell(tell),
             Command::RetryFrom(retry) => self.retry_from(retry),
-            Command::SpawnWorkflow(spawn) => self.spawn_workflow(*spawn),
+            Command::SpawnWorkflow(spawn) => self.spawn_workflow(*spawn, Bytes::new()),
             Command::SetLinkSecret(secret) => Ok(self.set_once(table::tag::LINK_SECRET, &secret)),
+            Command::StartWorkflowWith(new, metadata) => self.start_workflow(*new, metadata),
+            Command::SpawnWorkflowWith(spawn, metadata) => self.spawn_workflow(*spawn, metadata),
+            Command::StartBulk(job, last_seqs) => self.start_bulk(*job, last_seqs),
+            Command::ChangeEach(action, jobs) => self.change_each(action, &jobs),
         }
     }
 

@@ -143,7 +143,7 @@ pub(super) fn no_orphan_rows(census: &Census) -> Vec<String> {
     for seq in seqs(tag::PAYLOAD).symmetric_difference(&jobs) {
         wrong.push(format!("job {seq} and its payload are not both there"));
     }
-    for (tag, what) in [(tag::SHARED, "is shared"), (tag::FAILED, "has failed")] {
+    for (tag, what) in [(tag::SHARED, "is shared"), (tag::FAILED, "has failed"), (tag::BULK, "has a mandate")] {
         for seq in seqs(tag).difference(&jobs) {
             wrong.push(format!("job {seq} {what} and is not there"));
         }

@@ -2,6 +2,7 @@
 //! production (a panic in debug builds, a counted metric in release ones).
 
 mod artifacts;
+mod attributes;
 mod jobs;
 mod keys;
 mod runs;
@@ -33,7 +34,7 @@ pub struct Violation {
 type Invariant = (&'static str, fn(&Census) -> Vec<String>);
 
 /// Every invariant.
-const ALL: [Invariant; 31] = [
+const ALL: [Invariant; 32] = [
     ("rows_decode", jobs::rows_decode),
     ("one_place_per_job", jobs::one_place_per_job),
     ("index_rows_follow_from_jobs", jobs::index_rows_follow_from_jobs),
@@ -42,6 +43,7 @@ const ALL: [Invariant; 31] = [
     ("counts_match_rows", jobs::counts_match_rows),
     ("usage_is_counted", jobs::usage_is_counted),
     ("no_orphan_rows", jobs::no_orphan_rows),
+    ("attributes_point_back", attributes::attributes_point_back),
     ("order_heads_only_move", keys::order_heads_only_move),
     ("slots_match", keys::slots_match),
     ("lanes_match", keys::lanes_match),

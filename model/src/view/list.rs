@@ -1,14 +1,11 @@
 //! Lists of jobs, by seq upwards (in enqueue order), a bounded number of rows a page.
 
+use super::{Order, Paging, search_jobs};
 use crate::command::ListFilter;
+use crate::filter::{Filter, Text};
+use crate::id::Name;
 use crate::job::{Job, JobState};
-use crate::limits;
-use crate::row::{self, Stats};
-use crate::table::{self, tag};
-use crate::txn::{Key, Read};
-
-/// Queues whose jobs in one state are merged for a list over all queues.
-const QUEUES_MAX: usize = 100;
+use crate::txn::Read;
 
 /// One page of a list.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -16,99 +13,19 @@ pub struct Page {
     /// Jobs that match.
     pub jobs: Vec<Job>,
     /// Where the next page goes on (its `after`); none at the end. A page may be short, even
-    /// empty, and have a next one: it stops after [`limits::LIST_SCAN_MAX`] rows.
+    /// empty, and have a next one: it stops after [`crate::limits::LIST_SCAN_MAX`] rows.
     pub next: Option<u64>,
 }
 
 /// Jobs that match, with a seq above `after`, lowest first; at most `limit`, and at most
-/// [`limits::LIST_PAGE_MAX`].
+/// [`crate::limits::LIST_PAGE_MAX`].
 pub fn list(rows: &impl Read, filter: &ListFilter, after: Option<u64>, limit: usize) -> Page {
-    let limit = limit.clamp(1, limits::LIST_PAGE_MAX);
-    let Some(mut tables) = tables(rows, filter) else { return Page::default() };
-    let mut page = Page::default();
-    let mut from = after.map_or(0, |seq| seq.saturating_add(1));
-    let mut looked_at = 0;
-    while looked_at < limits::LIST_SCAN_MAX {
-        // Where few match, ever more are looked at in one go.
-        let wanted = (limit - page.jobs.len()).saturating_add(1).max(looked_at);
-        let wanted = wanted.min(limits::LIST_SCAN_MAX - looked_at);
-        let seqs = merge(rows, &mut tables, from, wanted);
-        let Some(&last) = seqs.last() else {
-            page.next = None;
-            return page;
-        };
-        for seq in &seqs {
-            looked_at += 1;
-            let job = row::job(rows, *seq);
-            if page.jobs.len() == limit {
-                page.next = page.jobs.last().map(|job| job.seq);
-                return page;
-            }
-            page.jobs.extend(job.filter(|job| matches(filter, job)));
-        }
-        page.next = Some(last);
-        from = last.saturating_add(1);
-    }
-    page
-}
-
-/// A table whose keys end in a seq, as a function of the seq.
-type Table = Box<dyn Fn(u64) -> Key>;
-
-/// The tables that together hold what may match; none if nothing can.
-fn tables(rows: &impl Read, filter: &ListFilter) -> Option<Vec<Table>> {
-    let Some(queue) = &filter.queue else {
-        // Those of one project may be few among very many.
-        let jobs_max = if filter.project.is_some() { limits::LIST_SCAN_MAX as u64 } else { u64::MAX };
-        let indexed = |state| Some((state, queues_with(rows, state, jobs_max)?));
-        let Some((state, queues)) = filter.state.and_then(indexed) else {
-            return Some(vec![Box::new(|seq| table::by_seq(tag::JOB, seq))]);
-        };
-        return Some(
-            queues.into_iter().map(|queue| Box::new(move |seq| table::state(queue, state, seq)) as _).collect(),
-        );
-    };
-    let number = row::queue_number(rows, queue)?;
-    let states = JobState::ALL.into_iter().filter(|state| filter.state.is_none_or(|wanted| wanted == *state));
-    Some(states.map(|state| Box::new(move |seq| table::state(number, state, seq)) as Table).collect())
-}
-
-/// The queues that have jobs in a state; none if there are too many of either to go through all of them.
-fn queues_with(rows: &impl Read, state: JobState, jobs_max: u64) -> Option<Vec<u32>> {
-    let (mut queues, mut jobs, mut looked_at) = (Vec::new(), 0_u64, 0);
-    let mut are_few = true;
-    rows.scan(&table::key(tag::STATS, &[]), &table::key(tag::STATS + 1, &[]), &mut |key, value| {
-        let count = row::parse::<Stats>(rows, key, value).map_or(0, |stats| stats.count(state));
-        if count > 0 {
-            queues.extend(key.as_slice().last_chunk::<4>().map(|number| u32::from_be_bytes(*number)));
-        }
-        (jobs, looked_at) = (jobs.saturating_add(count), looked_at + 1);
-        are_few = queues.len() <= QUEUES_MAX && jobs <= jobs_max && looked_at < limits::LIST_SCAN_MAX;
-        are_few
-    });
-    are_few.then_some(queues)
-}
-
-/// The first `wanted` seqs from `from` on over all tables.
-fn merge(rows: &impl Read, tables: &mut Vec<Table>, from: u64, wanted: usize) -> Vec<u64> {
-    let mut seqs = Vec::new();
-    tables.retain(|key| {
-        let before = seqs.len();
-        rows.scan(&key(from), &key(u64::MAX), &mut |key, _| {
-            seqs.push(table::last_u64(key));
-            seqs.len() - before < wanted
-        });
-        seqs.len() > before
-    });
-    seqs.sort_unstable();
-    seqs.truncate(wanted);
-    seqs
-}
-
-fn matches(filter: &ListFilter, job: &Job) -> bool {
-    filter.queue.as_ref().is_none_or(|queue| *queue == job.queue)
-        && filter.state.is_none_or(|state| state == job.state)
-        && filter.project.as_ref().is_none_or(|project| *project == job.project)
+    let filter = Filter::default()
+        .with(Text::Queue, filter.queue.as_ref().map(Name::as_str))
+        .with(Text::State, filter.state.map(JobState::as_str))
+        .with(Text::Project, filter.project.as_ref().map(Name::as_str));
+    let (jobs, next) = search_jobs(rows, &filter, Paging { order: Order::Oldest, after, limit });
+    Page { jobs, next }
 }
 
 #[cfg(test)]

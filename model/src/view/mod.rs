@@ -1,11 +1,12 @@
 //! The read side: what a leader or any replica can be asked about its tables.
 //!
 //! ```text
-//!   one job      job, payload, result, why
+//!   one job      job, payload, result, why, mandate
 //!   one answer   kept, is_claimed
-//!   many jobs    list                        (bounded, by seq upwards)
+//!   many jobs    list, search_jobs           (bounded)
 //!   runs         run, journal, waits, questions, question, link_secret
-//!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows
+//!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows,
+//!                search_workflows, workflow_metadata
 //!   queues       queue, queues, load, lanes, deliverable, deliverable_at, offer, held, lendable, loans, lent, urgency
 //!   artifacts    artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves, put_away,
 //!                shard_refs, stays
@@ -25,6 +26,7 @@ mod queue;
 mod run;
 mod scaling;
 mod schedule;
+mod search;
 mod template;
 mod webhook;
 mod why;
@@ -45,11 +47,12 @@ pub use queue::{
 pub use run::{OpenQuestion, journal, link_secret, question, questions, run, waits};
 pub use scaling::{scaling_memories, scaling_memory, scalings};
 pub use schedule::{TicksWanted, schedule, schedules, ticks_outdated, ticks_wanted};
+pub use search::{Order, Paging, search_jobs, search_workflows};
 pub use template::{template, template_changes, templates};
 pub use webhook::{subscriptions, webhook, webhooks, webhooks_of};
 pub use why::{Why, why};
 pub use workflow::{ItemView, TaskView, Unprepared, WorkflowFilter, events, item, opened, task_id, task_named, tasks};
-pub use workflow::{unprepared, workflow, workflow_input, workflows};
+pub use workflow::{unprepared, workflow, workflow_input, workflow_metadata, workflows};
 
 use crate::Time;
 use crate::command::{Idempotency, NodeRecord};
@@ -84,6 +87,11 @@ pub fn kept(rows: &impl Read, idempotency: &Idempotency) -> Option<Reply> {
 /// A job's record.
 pub fn job(rows: &impl Read, seq: u64) -> Option<Job> {
     row::job(rows, seq)
+}
+
+/// Whose bulk action a job is, if it is one.
+pub fn mandate(rows: &impl Read, seq: u64) -> Option<crate::bulk::Mandate> {
+    row::read(rows, &table::by_seq(tag::BULK, seq))
 }
 
 /// Its attempts that did not succeed, the oldest first: the last [`FAILED_ATTEMPTS_MAX`](crate::limits::FAILED_ATTEMPTS_MAX).

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::{Order, Paging, search_workflows};
+use crate::filter::{Condition, Filter, Number, Text};
 use crate::job::JobState;
-use crate::limits;
 use crate::row;
 use crate::table::{self, tag};
-use crate::txn::{Key, Read};
+use crate::txn::Read;
 use crate::workflow::packed::Opened;
 use crate::workflow::{Action, Event, NewTask, Phase, Status, Task, TaskRef, TaskState, TemplateRef, Workflow};
 use crate::{Name, Time};
@@ -79,6 +80,11 @@ pub fn workflow(rows: &impl Read, seq: u64) -> Option<Workflow> {
 /// What a workflow was started with, as JSON text.
 pub fn workflow_input(rows: &impl Read, seq: u64) -> Option<Bytes> {
     rows.get(&table::by_seq(tag::INPUT, seq))
+}
+
+/// A workflow's metadata, as JSON object text; empty if it has none. It is never packed.
+pub fn workflow_metadata(rows: &impl Read, seq: u64) -> Bytes {
+    rows.get(&table::by_seq(tag::WORKFLOW_METADATA, seq)).unwrap_or_default()
 }
 
 /// The name of a task.
@@ -187,62 +193,18 @@ pub struct WorkflowFilter {
 }
 
 /// Workflows that match, newest first, with a number below `before`; parts of others are left out.
-/// A page may be short, even empty, and have a next one: it stops after [`limits::LIST_SCAN_MAX`] rows.
+/// A page may be short, even empty, and have a next one: it stops after [`crate::limits::LIST_SCAN_MAX`] rows.
 pub fn workflows(
     rows: &impl Read,
     filter: &WorkflowFilter,
     before: Option<u64>,
     limit: usize,
 ) -> (Vec<Workflow>, Option<u64>) {
-    let limit = limit.clamp(1, limits::LIST_PAGE_MAX);
-    let statuses: Vec<Status> = Status::ALL.into_iter().filter(|s| filter.status.is_none_or(|one| one == *s)).collect();
-    let key = |status: Status, seq: u64| match (&filter.project, &filter.template) {
-        (Some(project), _) => table::by_owner(tag::BY_PROJECT, project.as_str(), status, seq),
-        (None, Some(template)) => table::by_owner(tag::BY_TEMPLATE, template.as_str(), status, seq),
-        (None, None) => table::by_status(status, seq),
-    };
-    let mut found = Vec::new();
-    let (mut below, mut looked_at) = (before.unwrap_or(u64::MAX), 0);
-    while looked_at < limits::LIST_SCAN_MAX {
-        let wanted = (limit - found.len()).saturating_add(1);
-        let mut seqs: Vec<u64> = Vec::new();
-        for status in &statuses {
-            newest(rows, &|seq| key(*status, seq), below, wanted, &mut seqs);
-        }
-        seqs.sort_unstable_by(|a, b| b.cmp(a));
-        seqs.truncate(wanted);
-        let Some(last) = seqs.last().copied() else { return (found, None) };
-        for seq in seqs {
-            looked_at += 1;
-            let Some(workflow) = workflow(rows, seq) else { continue };
-            if filter.started_after.is_some_and(|after| workflow.started_at < after) {
-                // Numbers are given in the order of starting: all further ones are older.
-                return (found, None);
-            }
-            if found.len() == limit {
-                let next = found.last().map(|workflow: &Workflow| workflow.seq);
-                return (found, next);
-            }
-            let template = workflow.template.as_ref().map(|template| &template.name);
-            if filter.template.is_none() || filter.template.as_ref() == template {
-                found.push(workflow);
-            }
-        }
-        below = last;
-    }
-    (found, Some(below))
-}
-
-/// Numbers below one, the highest first, of a table whose keys end in the complement of the number.
-fn newest(rows: &impl Read, key: &dyn Fn(u64) -> Key, below: u64, wanted: usize, seqs: &mut Vec<u64>) {
-    let before = seqs.len();
-    // Complements grow as numbers fall; the first key is the one of the highest number below.
-    let (from, to) = (key(below.saturating_sub(1)), table::after(&key(0)));
-    if below == 0 {
-        return;
-    }
-    rows.scan(&from, &to, &mut |key, _| {
-        seqs.push(!table::last_u64(key));
-        seqs.len() - before < wanted
-    });
+    let since = filter.started_after.map(|time| Condition::Number(Number::CreatedAt, time..=Time::MAX));
+    let filter = Filter(since.into_iter().collect())
+        .with(Text::State, filter.status.map(Status::as_str))
+        .with(Text::Project, filter.project.as_ref().map(Name::as_str))
+        .with(Text::Template, filter.template.as_ref().map(Name::as_str));
+    let (found, next) = search_workflows(rows, &filter, Paging { order: Order::Newest, after: before, limit });
+    (found.into_iter().map(|(workflow, _)| workflow).collect(), next)
 }

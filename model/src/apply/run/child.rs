@@ -67,6 +67,7 @@ impl State<'_> {
             return Enqueued { seq, state, duplicate: true, eta: None };
         }
         job.project = parent.project.clone();
+        job.metadata = self.in_trace_of(&parent.metadata, job.metadata);
         let made = self.take_in(job);
         let child = Child { seq: made.seq, after: run.last_entry, is_workflow: false };
         self.adopt(child, &Parent { seq: parent.seq, key, is_detached });

@@ -1,5 +1,7 @@
 //! Spawn workflow: a workflow as the child of a run, and what its end means to the run.
 
+use bytes::Bytes;
+
 use super::child::{check_child_key, failed};
 use crate::apply::Answer;
 use crate::code::{Code, Refusal};
@@ -13,7 +15,7 @@ use crate::workflow::{Status, Workflow};
 
 impl State<'_> {
     /// The workflow is listed, paused and cancelled like any other; only its end goes to the run.
-    pub(in crate::apply) fn spawn_workflow(&mut self, spawn: SpawnWorkflow) -> Answer {
+    pub(in crate::apply) fn spawn_workflow(&mut self, spawn: SpawnWorkflow, metadata: Bytes) -> Answer {
         let SpawnWorkflow { seq, token, key, is_detached, mut workflow } = spawn;
         let parent = self.held_parent(seq, token)?;
         check_child_key(&key)?;
@@ -25,7 +27,7 @@ impl State<'_> {
             None => {
                 run.check_children(1)?;
                 workflow.project = parent.project.clone();
-                let reply = self.start_workflow(workflow)?;
+                let reply = self.start_workflow(workflow, self.in_trace_of(&parent.metadata, metadata))?;
                 if let Reply::Workflow { seq: made, .. } = reply {
                     run.children += 1;
                     let child = Child { seq: made, after: run.last_entry, is_workflow: true };

@@ -230,7 +230,7 @@ impl State<'_> {
         let job = NewJob {
             priority,
             max_attempts,
-            metadata: metadata(at, spec),
+            metadata: self.in_trace_of(&self.workflow_metadata(at.workflow), metadata(at, spec)),
             workflow: Name::parse("workflow", &id).ok(),
             requirements,
             sticky_key,

@@ -57,7 +57,9 @@ impl State<'_> {
             retention_ms: above.retention_ms,
             plan: plan.clone(),
         };
-        self.open_workflow(new, Some(at)).map_err(|refusal| refusal.detail)
+        let seq = self.open_workflow(new, Some(at)).map_err(|refusal| refusal.detail)?;
+        self.describe_workflow(seq, self.in_trace_of(&self.workflow_metadata(at.workflow), Bytes::new()));
+        Ok(seq)
     }
 
     /// Starts a sub-workflow whose template takes the input, or fails the task. Nothing happens if the task has ended, or

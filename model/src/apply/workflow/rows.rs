@@ -147,6 +147,7 @@ impl State<'_> {
         for key in list_keys(workflow, workflow.status) {
             self.txn.delete(&key);
         }
+        self.forget_workflow_metadata(workflow.seq);
         self.txn.delete(&table::by_seq(tag::WORKFLOW, workflow.seq));
         None
     }

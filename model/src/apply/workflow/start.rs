@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
 use super::Step;
 use super::rows::list_keys;
 use crate::apply::{Answer, invalid};
@@ -19,7 +21,8 @@ use crate::workflow::{EventKind, NewTask, NewWorkflow, Phase, Status, Task, Task
 const TASK_ROWS_BYTES: usize = 256;
 
 impl State<'_> {
-    pub(in crate::apply) fn start_workflow(&mut self, new: NewWorkflow) -> Answer {
+    /// The bound of its metadata is the gateway's to hold.
+    pub(in crate::apply) fn start_workflow(&mut self, new: NewWorkflow, metadata: Bytes) -> Answer {
         if new.name.len() > limits::TITLE_BYTES_MAX {
             return invalid(format!("name: at most {} bytes", limits::TITLE_BYTES_MAX));
         }
@@ -30,6 +33,7 @@ impl State<'_> {
         }
         self.check_first_queues(&new.plan.tasks)?;
         let seq = self.open_workflow(new, None)?;
+        self.describe_workflow(seq, metadata);
         Ok(Reply::Workflow { seq, status: Status::Running })
     }
 

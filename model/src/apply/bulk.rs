@@ -1,0 +1,85 @@
+//! Bulk actions: one is taken in, and carried out on some jobs at a time; see [`crate::bulk`].
+
+use super::{Answer, invalid};
+use crate::bulk::{self, Action, Found, Mandate};
+use crate::command::NewJob;
+use crate::limits;
+use crate::reply::Reply;
+use crate::state::State;
+use crate::table::{self, tag};
+
+impl State<'_> {
+    pub(super) fn start_bulk(&mut self, job: NewJob, last_seqs: Vec<u64>) -> Answer {
+        if job.queue.as_str() != bulk::QUEUE || job.unique_key.is_some() {
+            return invalid(format!("a bulk action is a job of {} without keys", bulk::QUEUE));
+        }
+        if let Some(number) = self.known(&job.queue) {
+            self.check_room(number, 1)?;
+        }
+        let made = self.take_in(job);
+        self.put(table::by_seq(tag::BULK, made.seq), &Mandate { scope: self.scope.clone(), last_seqs });
+        Ok(Reply::Enqueued(vec![made]))
+    }
+
+    /// Answers how many were changed.
+    pub(super) fn change_each(&mut self, action: Action, jobs: &[Found]) -> Answer {
+        if jobs.len() > limits::BULK_BATCH_MAX {
+            return invalid(format!("at most {} jobs at a time", limits::BULK_BATCH_MAX));
+        }
+        let mut done = 0;
+        for found in jobs {
+            let is_as_found = self.job_asked(found.seq).is_some_and(|job| {
+                let is_asked = action == Action::Cancel && job.cancel_requested;
+                (job.state, job.attempt) == (found.state, found.attempt) && !is_asked
+            });
+            let changed = match action {
+                _ if !is_as_found => continue,
+                Action::Cancel => self.cancel(found.seq),
+                Action::Retry | Action::Redrive => self.retry(found.seq),
+            };
+            done += u64::from(changed.is_ok());
+        }
+        Ok(Reply::Swept { done, more: false })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::bulk::{Action, Found, Mandate, QUEUE};
+    use crate::command::{Command, Envelope, NewJob};
+    use crate::testing::{World, name, new_job, refusal};
+    use crate::{Code, JobState, Reply, rules, view};
+
+    fn world() -> World {
+        let mut world = World::new();
+        world.raise(rules::ATTRIBUTES);
+        world
+    }
+
+    #[test]
+    fn only_its_own_command_makes_a_bulk_action_which_has_its_callers_scope() {
+        let mut world = world();
+        let job = NewJob { queue: name(QUEUE), ..new_job() };
+        assert_eq!(refusal(&world.ask(Command::Enqueue(vec![job.clone()]))), Some(Code::InvalidArgument));
+        world.run(&Envelope { scope: Some(name("p")), ..Envelope::plain(Command::StartBulk(Box::new(job), vec![7])) });
+        assert_eq!(view::mandate(&world.rows, 1), Some(Mandate { scope: Some(name("p")), last_seqs: vec![7] }));
+        world.ask(Command::Purge(name(QUEUE)));
+        assert_eq!(view::mandate(&world.rows, 1), None);
+    }
+
+    #[test]
+    fn what_has_moved_on_or_is_of_another_project_is_left_alone() {
+        let mut world = world();
+        let seqs = [world.add(|_| {}), world.add(|_| {}), world.add(|job| job.project = name("other"))];
+        let jobs = seqs.map(|seq| Found { seq, state: JobState::Ready, attempt: 0 }).to_vec();
+        world.lease(1);
+        let cancel = Envelope { scope: Some(name("p")), ..Envelope::plain(Command::ChangeEach(Action::Cancel, jobs)) };
+        assert_eq!(world.run(&cancel).reply, Reply::Swept { done: 1, more: false });
+        assert_eq!(world.run(&cancel).reply, Reply::Swept { done: 0, more: false });
+        let states = [JobState::Leased, JobState::Cancelled, JobState::Ready];
+        assert_eq!(seqs.map(|seq| world.job(seq).state), states);
+        let cancelled = vec![Found { seq: seqs[1], state: JobState::Cancelled, attempt: 0 }];
+        assert_eq!(world.ask(Command::ChangeEach(Action::Retry, cancelled)), Reply::Swept { done: 1, more: false });
+        assert_eq!(world.state(seqs[1]), Some(JobState::Ready));
+    }
+}
