@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use prost::Message;
 
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "bravo/v1/common.proto",
     "bravo/v1/jobs.proto",
     "bravo/v1/work.proto",
@@ -16,6 +16,7 @@ const FILES: [&str; 15] = [
     "bravo/v1/cluster.proto",
     "bravo/v1/templates.proto",
     "bravo/v1/workflows.proto",
+    "bravo/v1/search.proto",
     "bravo/v1/schedules.proto",
     "bravo/v1/webhooks.proto",
     "bravo/v1/events.proto",

@@ -340,6 +340,6 @@ fn the_descriptor_set_holds_the_services() {
     use prost::Message;
     let set = prost_types::FileDescriptorSet::decode(bravo_api::FILE_DESCRIPTOR_SET).unwrap();
     let services: Vec<_> = set.file.iter().flat_map(|file| &file.service).map(|service| service.name()).collect();
-    let own = "Jobs Workflows Runs Streams Queues Cluster Templates Schedules Webhooks Events Scaling";
+    let own = "Jobs Workflows Runs Streams Queues Cluster Templates Search Schedules Webhooks Events Scaling";
     assert_eq!(services.join(" "), format!("{own} ExternalScaler"), "the last one is KEDA's");
 }

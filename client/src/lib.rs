@@ -55,6 +55,7 @@ mod rest;
 mod run;
 mod scaling;
 mod schedules;
+mod search;
 mod templates;
 pub mod testing;
 mod verdict;

@@ -113,6 +113,7 @@ pub(crate) fn lease_of(request: proto::LeaseRequest, trust: Trust) -> Result<Lea
 fn queue(what: &str, name: &str) -> Result<Name, Refusal> {
     let name = Name::parse(what, name)?;
     webhook::refuse_queue(what, &name)?;
+    bravo_model::bulk::refuse_queue(what, &name)?;
     Ok(name)
 }
 

@@ -12,6 +12,7 @@ pub mod reads;
 pub mod runs;
 pub mod scaling;
 pub mod schedules;
+pub mod search;
 pub mod streams;
 pub mod templates;
 pub mod webhooks;

@@ -55,6 +55,7 @@ pub fn summary(partition: u16, workflow: Workflow) -> proto::Workflow {
     let (template, template_version) =
         workflow.template.map_or((String::new(), 0), |template| (template.name.into(), template.version));
     proto::Workflow {
+        metadata: bytes::Bytes::new(),
         id: id(workflow.seq),
         name: workflow.name,
         project_id: workflow.project.into(),

@@ -89,6 +89,11 @@ impl WaitQuery {
 #[serde(deny_unknown_fields, default)]
 #[into_params(parameter_in = Query)]
 pub struct ListJobsQuery {
+    /// Only what a filter takes, such as `state = dead and attributes.customer = acme`.
+    pub filter: Option<String>,
+    /// Which come first; the oldest if absent.
+    #[param(inline)]
+    pub order: Option<super::ListOrder>,
     /// Jobs of this queue only.
     pub queue: Option<String>,
     /// Jobs in this state only.
@@ -107,7 +112,13 @@ pub struct ListJobsQuery {
 }
 
 impl ListJobsQuery {
-    /// The list that is asked for.
+    /// The search that is asked for.
+    pub fn into_search(mut self) -> Result<proto::SearchJobsRequest, Refusal> {
+        let (filter, order) = (self.filter.take().unwrap_or_default(), super::ListOrder::number(self.order));
+        Ok(proto::SearchJobsRequest { filter, order, list: Some(self.into_message()?) })
+    }
+
+    /// The list that is asked for, without filter and order.
     pub fn into_message(self) -> Result<proto::ListJobsRequest, Refusal> {
         let read = ReadQuery { consistency: self.consistency, max_staleness_ms: self.max_staleness_ms };
         Ok(proto::ListJobsRequest {

@@ -23,6 +23,7 @@ mod raw;
 mod runs;
 mod scaling;
 mod schedules;
+mod search;
 mod streams;
 mod tasks;
 mod templates;
@@ -66,6 +67,7 @@ pub use scaling::{
     ScalingHistoryAnswer, ScalingHistoryBody, ScalingListAnswer,
 };
 pub use schedules::{ListSchedulesQuery, ScheduleAnswer, ScheduleBody, ScheduleListAnswer, target_text};
+pub use search::{BulkBody, BulkProgress, ListOrder};
 pub use streams::{EmitAnswer, EmitBody, EmittedAnswer, EmittedBody, StreamEndAnswer, streamed_text};
 pub use tasks::{CompensateBody, SubWorkflowBody, TaskBody};
 pub use templates::{

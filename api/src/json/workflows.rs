@@ -61,6 +61,10 @@ pub struct StartWorkflowBody {
     /// A task that runs after a failure.
     #[schema(value_type = Option<TaskBody>)]
     pub on_failure: Option<RawJson>,
+    /// An object of up to 16 KiB, returned as it was sent. Its member `attributes` is indexed for filters.
+    #[schema(value_type = Option<Object>)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<RawJson>,
 }
 
 impl StartWorkflowBody {
@@ -78,6 +82,7 @@ impl StartWorkflowBody {
             deadline_ms: self.deadline_ms,
             retention_ms: self.retention_ms,
             on_failure: text(self.on_failure),
+            metadata: text(self.metadata),
             idempotency_key: String::new(),
         }
     }
@@ -97,6 +102,7 @@ impl From<proto::StartWorkflowRequest> for StartWorkflowBody {
             deadline_ms: request.deadline_ms,
             retention_ms: request.retention_ms,
             on_failure: RawJson::some(request.on_failure),
+            metadata: RawJson::some(request.metadata),
         }
     }
 }
@@ -162,6 +168,10 @@ pub struct WorkflowAnswer {
     pub tasks_open: u32,
     /// All its tasks.
     pub tasks_total: u32,
+    /// As it was sent; absent if there is none.
+    #[schema(value_type = Option<Object>)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<RawJson>,
     /// What it was started with; absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<RawJson>,
@@ -189,6 +199,7 @@ impl WorkflowAnswer {
             parent_id: some(workflow.parent_id),
             tasks_open: workflow.tasks_open,
             tasks_total: workflow.tasks_total,
+            metadata: RawJson::some(workflow.metadata),
             input: None,
             tasks: None,
         }
@@ -379,6 +390,11 @@ impl From<proto::TaskItem> for TaskItemAnswer {
 #[serde(deny_unknown_fields, default)]
 #[into_params(parameter_in = Query)]
 pub struct ListWorkflowsQuery {
+    /// Only what a filter takes, such as `status = failed and started_at > -2h`.
+    pub filter: Option<String>,
+    /// Which come first; the newest if absent.
+    #[param(inline)]
+    pub order: Option<super::ListOrder>,
     /// With this status only.
     pub status: Option<WorkflowState>,
     /// Of this project only.
@@ -399,7 +415,13 @@ pub struct ListWorkflowsQuery {
 }
 
 impl ListWorkflowsQuery {
-    /// The list that is asked for.
+    /// The search that is asked for.
+    pub fn into_search(mut self) -> Result<proto::SearchWorkflowsRequest, Refusal> {
+        let (filter, order) = (self.filter.take().unwrap_or_default(), super::ListOrder::number(self.order));
+        Ok(proto::SearchWorkflowsRequest { filter, order, list: Some(self.into_message()?) })
+    }
+
+    /// The list that is asked for, without filter and order.
     pub fn into_message(self) -> Result<proto::ListWorkflowsRequest, Refusal> {
         let read = ReadQuery { consistency: self.consistency, max_staleness_ms: self.max_staleness_ms };
         Ok(proto::ListWorkflowsRequest {

@@ -10,6 +10,7 @@ use bravo_api::proto::queues_client::QueuesClient;
 use bravo_api::proto::runs_client::RunsClient;
 use bravo_api::proto::scaling_client::ScalingClient;
 use bravo_api::proto::schedules_client::SchedulesClient;
+use bravo_api::proto::search_client::SearchClient;
 use bravo_api::proto::streams_client::StreamsClient;
 use bravo_api::proto::templates_client::TemplatesClient;
 use bravo_api::proto::webhooks_client::WebhooksClient;
@@ -116,6 +117,10 @@ impl Link {
         WorkflowsClient::new(self.service())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn search(&self) -> SearchClient<Service> {
+        SearchClient::new(self.service()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn webhooks(&self) -> WebhooksClient<Service> {

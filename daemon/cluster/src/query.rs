@@ -2,6 +2,7 @@
 
 use bravo_model::audit;
 use bravo_model::command::QueueDefinition;
+use bravo_model::filter::{Filter, Kind};
 use bravo_model::key::ApiKey;
 use bravo_model::quota::{Quota, Usage};
 use bravo_model::schedule::Timetable;
@@ -10,7 +11,8 @@ use bravo_model::{Code, JobState, Name, Read, Refusal, limits, rules, view};
 
 use crate::protocol::{
     AnyAnswer, AnyQuery, ArtifactsPage, AuditPage, EventsRead, ItemsRead, JobRead, JobsPage, JournalRead, LeasesLeft,
-    QueueCounts, ScheduleRead, TaskRead, TemplateRead, TemplatesRead, Why, WorkflowRead, WorkflowsPage, queries,
+    QueueCounts, ScheduleRead, TaskRead, TemplateRead, TemplatesRead, Why, WorkflowRead, WorkflowsFound, WorkflowsPage,
+    queries,
 };
 use crate::raft::replica::Replica;
 
@@ -36,7 +38,7 @@ pub async fn answer(replica: &Replica, query: &AnyQuery) -> Result<AnyAnswer, Re
     answer.ok_or_else(|| Refusal::new(Code::InvalidArgument, "this version does not answer such a query"))
 }
 
-/// None: nobody asks this any more.
+/// None: nobody asks this any more, or it has a filter of a later version.
 fn look(replica: &Replica, query: &AnyQuery) -> Option<AnyAnswer> {
     let state = replica.state.read();
     let state = &*state;
@@ -79,8 +81,25 @@ fn look(replica: &Replica, query: &AnyQuery) -> Option<AnyAnswer> {
             let read = |(head, version, of)| TemplateRead { head, version, of };
             AnyAnswer::Template(view::template(state, name, *version).map(read))
         }
-        AnyQuery::Workflow(queries::Workflow { seq, from }) => {
-            AnyAnswer::Workflow(workflow(state, *seq, *from).map(Box::new))
+        AnyQuery::Workflow(queries::Workflow { seq, from }) => match workflow(state, *seq, *from).map(Box::new) {
+            Some(read) if !read.metadata.is_empty() => {
+                let metadata = read.metadata.clone();
+                AnyAnswer::DescribedWorkflow(read, metadata)
+            }
+            read => AnyAnswer::Workflow(read),
+        },
+        AnyQuery::SearchJobs(queries::SearchJobs(asked)) => {
+            let filter = Filter::parse_all(Kind::Jobs, &asked.filters, asked.now).ok()?;
+            let (jobs, next) = view::search_jobs(state, &filter, asked.paging);
+            AnyAnswer::Jobs(JobsPage { jobs, next })
+        }
+        AnyQuery::SearchWorkflows(queries::SearchWorkflows(asked)) => {
+            let filter = Filter::parse_all(Kind::Workflows, &asked.filters, asked.now).ok()?;
+            let (workflows, next) = view::search_workflows(state, &filter, asked.paging);
+            AnyAnswer::WorkflowsFound(WorkflowsFound { workflows, next })
+        }
+        AnyQuery::Mandate(queries::Mandate { seq }) => {
+            AnyAnswer::Mandate(view::mandate(state, *seq).zip(view::job(state, *seq).map(|job| job.enqueued_at)))
         }
         AnyQuery::Task(queries::Task { seq, task: id }) => AnyAnswer::Task(task(state, *seq, id)),
         AnyQuery::Workflows(queries::Workflows { filter, before, limit }) => {
@@ -197,7 +216,7 @@ fn workflow(rows: &impl Read, seq: u64, from: u32) -> Option<WorkflowRead> {
             break;
         }
     }
-    Some(WorkflowRead { workflow, input, tasks, next })
+    Some(WorkflowRead { workflow, input, tasks, next, metadata: view::workflow_metadata(rows, seq) })
 }
 
 fn task(rows: &impl Read, seq: u64, id: &Name) -> Option<TaskRead> {

@@ -12,6 +12,7 @@ pub(crate) const CLUSTER_RESUME: &str = "/api/v1/cluster/resume";
 pub(crate) const CLUSTER_TRANSFER: &str = "/api/v1/cluster/transfer";
 pub(crate) const CLUSTER_UPGRADE: &str = "/api/v1/cluster/upgrade";
 pub(crate) const EVENTS: &str = "/api/v1/events";
+pub(crate) const BULK: &str = "/api/v1/bulk";
 pub(crate) const JOBS: &str = "/api/v1/jobs";
 pub(crate) const ACK: &str = "/api/v1/jobs/ack";
 pub(crate) const EXTEND: &str = "/api/v1/jobs/extend";

@@ -6,6 +6,7 @@
 pub mod admission;
 pub mod artifacts;
 pub mod backup;
+mod bulk;
 pub mod dispatch;
 mod effects;
 pub mod ends;
@@ -107,6 +108,7 @@ impl Services {
         cluster.tasks.spawn_essential("announcing effects", effects::run(wakes, effects));
         let webhooks = webhooks::run(dispatch.clone(), config.webhooks.clone());
         cluster.tasks.spawn_essential("delivering webhooks", webhooks);
+        cluster.tasks.spawn_essential("carrying out bulk actions", bulk::run(dispatch.clone()));
         let (ends, cluster) = (Ends::start(cluster), cluster.clone());
         Self { cluster, upgrade, dispatch, admission, artifacts, backups, schedules, scaling, streams, ends, feed }
     }

@@ -25,6 +25,7 @@ mod rest;
 mod runs;
 mod scaling;
 mod schedules;
+mod search;
 mod slow;
 mod streams;
 mod templates;

@@ -5,6 +5,7 @@
 mod abuse;
 mod artifacts;
 mod backups;
+mod bulk;
 mod cancels;
 mod certificates;
 mod clocks;

@@ -46,6 +46,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("workflow approve", "bravo workflow approve w0-3 review"),
     ("workflow add-tasks", "bravo workflow add-tasks w0-3 --job j0-17 --lease-token 1 --tasks more.yaml"),
     ("workflow watch", "bravo workflow watch w0-3"),
+    ("bulk", "bravo bulk retry jobs --filter 'queue = mail and error ~ timeout'"),
     ("schedule put", "bravo schedule put nightly --cron '0 3 * * *' --timezone Europe/Berlin --file report.yaml"),
     ("schedule get", "bravo schedule get nightly"),
     ("schedule list", "bravo schedule list"),

@@ -4,6 +4,7 @@
 
 mod artifact;
 mod bench;
+mod bulk;
 mod certs;
 mod cluster;
 mod completions;
@@ -25,6 +26,7 @@ mod reference;
 mod run;
 mod scaling;
 mod schedule;
+mod search;
 mod template;
 mod text;
 mod top;
@@ -72,6 +74,8 @@ commands! {
     template => Template,
     /// Start, look at, switch, signal and follow workflows
     workflow => Workflow,
+    /// Cancel, retry or redrive all jobs or workflows that a filter takes
+    bulk => Bulk,
     /// Put, look at, pause and delete schedules
     schedule => Schedule,
     /// Put, look at and delete webhooks

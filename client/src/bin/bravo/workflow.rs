@@ -4,7 +4,7 @@ use bravo_client::json::{
     self, ListItemsQuery, ListWorkflowsQuery, RawJson, StartWorkflowBody, TaskAnswer, TaskItemListAnswer,
     WorkflowAnswer, WorkflowEventAnswer, WorkflowListAnswer, WorkflowState, WorkflowStatusAnswer,
 };
-use bravo_client::{Client, Code, Error, Refusal, proto};
+use bravo_client::{Client, Code, Error, NewWorkflow, Refusal, proto};
 use clap::Subcommand;
 
 use crate::definition;
@@ -89,6 +89,8 @@ struct Start {
     /// What expressions see as input
     #[arg(long, value_name = "JSON")]
     input: Option<String>,
+    #[command(flatten)]
+    attributes: crate::search::Attributes,
     /// Show what happens until it is over; exit code 0 if it succeeded, else 1
     #[arg(long)]
     watch: bool,
@@ -115,6 +117,8 @@ struct AddTasks {
 
 #[derive(clap::Args)]
 struct List {
+    #[command(flatten)]
+    search: crate::search::Search,
     /// With this status only
     #[arg(long, value_parser = status)]
     status: Option<WorkflowState>,
@@ -163,13 +167,19 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
     let client = global.client()?;
     let watched = matches!(&args.command, Command::Start(start) if start.watch);
     let answer = match args.command {
-        Command::Start(start) => client.start_workflow(start.body()?.into_message()).await?,
+        Command::Start(start) => {
+            let attributes = start.attributes.clone();
+            let new = NewWorkflow::from(start.body()?.into_message());
+            client.start_workflow(attributes.give(new, |new, name, value| new.attribute(name, value))?.into()).await?
+        }
         Command::Get(Named { id }) => {
             show(global.output, &WorkflowAnswer::whole(client.workflow(&id).await?), details)?;
             return Ok(());
         }
         Command::List(list) => {
             let query = ListWorkflowsQuery {
+                filter: list.search.filter,
+                order: list.search.order,
                 status: list.status,
                 project_id: list.project,
                 template: list.template,
@@ -177,7 +187,7 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
                 cursor: list.cursor,
                 ..ListWorkflowsQuery::default()
             };
-            let page = client.workflows(query.into_message().map_err(Error::Refused)?).await?;
+            let page = client.search_workflows(query.into_search().map_err(Error::Refused)?).await?;
             show(global.output, &WorkflowListAnswer::from(page), listed)?;
             return Ok(());
         }
@@ -338,6 +348,7 @@ fn details(workflow: &WorkflowAnswer) -> String {
         ("started at", workflow.started_at.to_string()),
         ("finished at", or_dash(workflow.finished_at)),
         ("deadline", or_dash(workflow.deadline)),
+        ("metadata", or_dash(workflow.metadata.as_ref().map(|text| String::from_utf8_lossy(&text.0)))),
     ]);
     let mut table = Table::new(&["task", "state", "waits for", "attempt", "job", "finished at", "error"]);
     for task in workflow.tasks.iter().flatten() {

@@ -142,6 +142,18 @@ pub struct WorkflowRead {
     pub tasks: Vec<view::TaskView>,
     /// The place of the next one; none: these were the last.
     pub next: Option<u32>,
+    /// JSON object text, or empty. It travels beside the rest, in [`AnyAnswer::DescribedWorkflow`](super::AnyAnswer).
+    #[serde(skip)]
+    pub metadata: Bytes,
+}
+
+/// A page of workflows with their metadata.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct WorkflowsFound {
+    /// Each with JSON object text, or none.
+    pub workflows: Vec<(Workflow, Bytes)>,
+    /// The number behind which the next page begins; none: this was the last.
+    pub next: Option<u64>,
 }
 
 /// A page of workflows.

@@ -93,4 +93,10 @@ pub enum AnyAnswer {
     Questions(Vec<OpenQuestion>),
     /// What signs links; none before the first one.
     LinkSecret(Option<bravo_model::run::LinkSecret>),
+    /// A workflow with its metadata, of which it has some.
+    DescribedWorkflow(Box<WorkflowRead>, bytes::Bytes),
+    /// What a search found.
+    WorkflowsFound(super::WorkflowsFound),
+    /// Whose bulk action a job is, and when it was asked for; none if it is no such job.
+    Mandate(Option<(bravo_model::bulk::Mandate, bravo_model::Time)>),
 }

@@ -30,7 +30,7 @@ pub use artifacts::*;
 pub use dispatch::*;
 pub use groups::*;
 pub use membership::*;
-pub use queries::{AnyQuery, Query};
+pub use queries::{AnyQuery, Query, Searched};
 pub use replication::*;
 pub use scaling::*;
 pub use streams::*;

@@ -68,7 +68,7 @@ queries! {
     Nodes => Nodes(Vec<NodeRecord>),
     Templates => Templates(TemplatesRead),
     Template => Template(Option<TemplateRead>),
-    Workflow => Workflow(Option<Box<WorkflowRead>>),
+    Workflow,
     Task => Task(Option<TaskRead>),
     Workflows => Workflows(WorkflowsPage),
     WorkflowEvents => WorkflowEvents(Option<EventsRead>),
@@ -105,6 +105,9 @@ queries! {
     Questions => Questions(Vec<OpenQuestion>),
     Question => Questions(Vec<OpenQuestion>),
     LinkSecret => LinkSecret(Option<bravo_model::run::LinkSecret>),
+    SearchJobs => Jobs(JobsPage),
+    SearchWorkflows => WorkflowsFound(super::WorkflowsFound),
+    Mandate => Mandate(Option<(bravo_model::bulk::Mandate, Time)>),
 }
 
 /// Schedules come with their timetables, or without from groups that go by the first rules.
@@ -114,6 +117,18 @@ fn timetables(answer: AnyAnswer) -> Result<Vec<(ScheduleRead, Timetable)>, AnyAn
         AnyAnswer::Timetables(schedules) => Ok(schedules),
         AnyAnswer::Schedules(schedules) => Ok(schedules.into_iter().map(|one| (one, Timetable::default())).collect()),
         other => Err(other),
+    }
+}
+
+impl Query for Workflow {
+    type Answer = Option<Box<WorkflowRead>>;
+
+    fn from_answer(answer: AnyAnswer) -> Result<Self::Answer, AnyAnswer> {
+        match answer {
+            AnyAnswer::Workflow(read) => Ok(read),
+            AnyAnswer::DescribedWorkflow(read, metadata) => Ok(Some(Box::new(WorkflowRead { metadata, ..*read }))),
+            other => Err(other),
+        }
     }
 }
 
@@ -150,6 +165,32 @@ pub struct JobRecord {
 /// Why a job waits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Why {
+    /// Its number in the partition.
+    pub seq: u64,
+}
+
+/// What a search asks for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Searched {
+    /// Filters, of which all must hold.
+    pub filters: Vec<String>,
+    /// The time from which theirs count.
+    pub now: Time,
+    /// Which page.
+    pub paging: view::Paging,
+}
+
+/// A page of the jobs that filters take.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SearchJobs(pub Searched);
+
+/// A page of the workflows that filters take.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SearchWorkflows(pub Searched);
+
+/// Whose bulk action a job is.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Mandate {
     /// Its number in the partition.
     pub seq: u64,
 }

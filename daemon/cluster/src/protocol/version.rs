@@ -42,6 +42,7 @@ pub(crate) fn of_rules(rules: u32) -> u32 {
 /// Whether nodes that speak the oldest version would end the stream over a query.
 fn is_new(query: &AnyQuery) -> bool {
     matches!(query, AnyQuery::Journal(_) | AnyQuery::Questions(_) | AnyQuery::Question(_) | AnyQuery::LinkSecret(_))
+        || matches!(query, AnyQuery::SearchJobs(_) | AnyQuery::SearchWorkflows(_) | AnyQuery::Mandate(_))
 }
 
 /// The first version that has a request.

@@ -127,6 +127,9 @@ table! {
     "job.ack" WORK own, [POST ACK], "/bravo.v1.Jobs/Ack";
     "job.nack" WORK own, [POST NACK], "/bravo.v1.Jobs/Nack";
     "job.extend" WORK own, [POST EXTEND], "/bravo.v1.Jobs/Extend";
+    "job.list" READ own, [-], "/bravo.v1.Search/SearchJobs";
+    "workflow.list" READ own, [-], "/bravo.v1.Search/SearchWorkflows";
+    "bulk.start" ADMIN own, [POST BULK], "/bravo.v1.Search/StartBulk";
 
     "run.journal" WORK own, [POST JOURNALS], "/bravo.v1.Runs/Journal";
     "run.park" WORK own, [POST PARK], "/bravo.v1.Runs/Park";

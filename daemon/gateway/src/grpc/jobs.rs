@@ -1,6 +1,6 @@
 //! `bravo.v1.Jobs`.
 
-use bravo_api::convert::{jobs as checked, leases, reads};
+use bravo_api::convert::{jobs as checked, leases};
 use bravo_api::problem::status_of;
 use bravo_api::proto::{self, jobs_server::Jobs};
 use bravo_model::{Code, Command, Refusal};
@@ -117,11 +117,8 @@ impl Jobs for Api {
         request: Request<proto::ListJobsRequest>,
     ) -> Result<Response<proto::ListJobsResponse>, Status> {
         let call = call_of(&request)?;
-        unary(&call, async {
-            let (filter, page) = reads::list_jobs(request.into_inner())?;
-            service::list::jobs(&self.app, &call, filter, &page).await
-        })
-        .await
+        let search = proto::SearchJobsRequest { list: Some(request.into_inner()), ..Default::default() };
+        unary(&call, service::search::jobs(&self.app, &call, search)).await
     }
 
     async fn cancel(

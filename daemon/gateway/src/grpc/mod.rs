@@ -9,6 +9,7 @@ mod queues;
 mod runs;
 mod scaling;
 mod schedules;
+mod search;
 mod streams;
 mod templates;
 mod webhooks;
@@ -27,6 +28,7 @@ use bravo_api::proto::queues_server::QueuesServer;
 use bravo_api::proto::runs_server::RunsServer;
 use bravo_api::proto::scaling_server::ScalingServer;
 use bravo_api::proto::schedules_server::SchedulesServer;
+use bravo_api::proto::search_server::SearchServer;
 use bravo_api::proto::streams_server::StreamsServer;
 use bravo_api::proto::templates_server::TemplatesServer;
 use bravo_api::proto::webhooks_server::WebhooksServer;
@@ -46,7 +48,7 @@ use super::app::App;
 use super::call::{Call, hash};
 
 /// What is watched by `grpc.health.v1`: the node as a whole and each service.
-const SERVICES: [&str; 13] = [
+const SERVICES: [&str; 14] = [
     "",
     "bravo.v1.Jobs",
     "bravo.v1.Runs",
@@ -55,6 +57,7 @@ const SERVICES: [&str; 13] = [
     "bravo.v1.Cluster",
     "bravo.v1.Templates",
     "bravo.v1.Workflows",
+    "bravo.v1.Search",
     "bravo.v1.Schedules",
     "bravo.v1.Webhooks",
     "bravo.v1.Events",
@@ -100,6 +103,7 @@ pub(crate) fn router(app: Arc<App>) -> anyhow::Result<(Router, HealthReporter)> 
         .add_service(packs!(ScalingServer::new(api.clone()), max))
         .add_service(packs!(ExternalScalerServer::new(api.clone()), max))
         .add_service(packs!(EventsServer::new(api.clone()), max))
+        .add_service(packs!(SearchServer::new(api.clone()), max))
         .add_service(packs!(SchedulesServer::new(api.clone()), max))
         .add_service(packs!(WorkflowsServer::new(api), max).max_encoding_message_size(usize::MAX))
         .add_service(bounded(health))

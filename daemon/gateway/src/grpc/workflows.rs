@@ -1,6 +1,5 @@
 //! `bravo.v1.Workflows`.
 
-use bravo_api::convert::workflows::list_workflows;
 use bravo_api::problem::status_of;
 use bravo_api::proto::{self, workflows_server::Workflows};
 use bravo_model::Name;
@@ -47,8 +46,8 @@ impl Workflows for Api {
         request: Request<proto::ListWorkflowsRequest>,
     ) -> Result<Response<proto::ListWorkflowsResponse>, Status> {
         let call = call_of(&request)?;
-        let (filter, page) = list_workflows(request.into_inner()).map_err(status_of)?;
-        unary(&call, workflows::list(&self.app, &call, filter, &page)).await
+        let search = proto::SearchWorkflowsRequest { list: Some(request.into_inner()), ..Default::default() };
+        unary(&call, crate::service::search::workflows(&self.app, &call, search)).await
     }
 
     async fn get_task(&self, request: Request<proto::GetTaskRequest>) -> Result<Response<proto::Task>, Status> {

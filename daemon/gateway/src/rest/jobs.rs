@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::body::HttpBody;
 use axum::extract::{FromRequest, Request, State};
-use bravo_api::convert::reads;
 use bravo_api::json::{
     self, EnqueueAnswer, EnqueueBody, JobAnswer, JobListAnswer, JobStateAnswer, RetryBody, WhyAnswer,
 };
@@ -114,7 +113,7 @@ pub(super) async fn retry(State(app): State<Arc<App>>, call: Call, Job(id): Job,
     problem::ok(&JobStateAnswer::from(service::jobs::retry(&app, &call, id, from).await?))
 }
 
-/// List jobs, oldest first.
+/// List or search jobs. A page may be short or empty, and still have a next one.
 #[utoipa::path(
     get,
     path = paths::JOBS,
@@ -124,6 +123,5 @@ pub(super) async fn retry(State(app): State<Arc<App>>, call: Call, Job(id): Job,
     responses((status = 200, description = "A page, without payloads.", body = JobListAnswer)),
 )]
 pub(super) async fn list(State(app): State<Arc<App>>, call: Call, Asked(query): Asked<ListJobsQuery>) -> Answered {
-    let (filter, page) = reads::list_jobs(query.into_message()?)?;
-    problem::ok(&JobListAnswer::from(service::list::jobs(&app, &call, filter, &page).await?))
+    problem::ok(&JobListAnswer::from(service::search::jobs(&app, &call, query.into_search()?).await?))
 }

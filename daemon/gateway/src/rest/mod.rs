@@ -3,6 +3,7 @@
 mod artifacts;
 mod audit;
 mod backup;
+mod bulk;
 mod cluster;
 mod coding;
 mod conditions;
@@ -68,6 +69,7 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route_layer(from_fn_with_state(app.clone(), says_nothing));
     let timed = bare
         .route(paths::JOBS, post(jobs::enqueue).get(jobs::list))
+        .route(paths::BULK, post(bulk::start))
         .route(paths::ACK, post(leases::ack))
         .route(paths::NACK, post(leases::nack))
         .route(paths::EXTEND, post(leases::extend))

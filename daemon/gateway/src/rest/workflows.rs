@@ -7,7 +7,6 @@ use std::time::Duration;
 use axum::extract::{Path, State};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use bravo_api::convert::workflows::list_workflows;
 use bravo_api::json::{
     self, AddTasksBody, ListItemsQuery, ListWorkflowsQuery, RawJson, ReadQuery, StartWorkflowBody, TaskAnswer,
     TaskItemListAnswer, WaitQuery, WorkflowAnswer,
@@ -26,7 +25,7 @@ use crate::front::InFlight;
 use crate::paths;
 use crate::problem::{self, Answered, Refused};
 use crate::service::follow::Follow;
-use crate::service::{ends, workflows};
+use crate::service::{ends, search, workflows};
 
 /// Bytes of all results in one answer; each task is read alone with `getTask`.
 const RESULTS_BYTES_MAX: usize = 16 << 20;
@@ -77,7 +76,7 @@ pub(super) async fn read(
     problem::ok(&WorkflowAnswer::whole(workflows::read(&app, &call, id, read.into(), RESULTS_BYTES_MAX).await?))
 }
 
-/// List workflows, newest first; those that are parts of others are not among them.
+/// List or search workflows; those that are parts of others are not among them.
 #[utoipa::path(
     get,
     path = paths::WORKFLOWS,
@@ -87,8 +86,7 @@ pub(super) async fn read(
     responses((status = 200, description = "A page, without tasks.", body = WorkflowListAnswer)),
 )]
 pub(super) async fn list(State(app): State<Arc<App>>, call: Call, Asked(query): Asked<ListWorkflowsQuery>) -> Answered {
-    let (filter, page) = list_workflows(query.into_message()?)?;
-    problem::ok(&WorkflowListAnswer::from(workflows::list(&app, &call, filter, &page).await?))
+    problem::ok(&WorkflowListAnswer::from(search::workflows(&app, &call, query.into_search()?).await?))
 }
 
 /// Read one task of a workflow, with its result.

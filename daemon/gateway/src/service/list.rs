@@ -1,22 +1,8 @@
-//! Lists of jobs over all partitions, a page at a time.
-
-use std::sync::Arc;
+//! Pages of lists over all partitions: where each goes on, and how their rows are merged.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use bravo_api::convert::{self, reads::Page};
-use bravo_api::proto;
-use bravo_cluster::protocol::{JobsPage, queries};
-use bravo_common::ids::{META_GROUP, partition_group};
-use bravo_model::command::ListFilter;
-use bravo_model::job::Job;
 use bravo_model::{Code, Refusal};
-use bytes::Bytes;
-use futures_util::future::join_all;
-
-use super::reads::{Kind, earlier, or_stale, read_shared};
-use crate::app::App;
-use crate::call::Call;
 
 /// Bytes that callers put into the jobs of one page: with all else it is no more than gRPC clients take unless told
 /// otherwise.
@@ -46,48 +32,6 @@ impl Cursor {
         }
         postcard::to_stdvec(&self.0).map(|bytes| URL_SAFE_NO_PAD.encode(bytes)).unwrap_or_default()
     }
-}
-
-/// A page of jobs, oldest first.
-pub(crate) async fn jobs(
-    app: &Arc<App>,
-    call: &Call,
-    mut filter: ListFilter,
-    page: &Page,
-) -> Result<proto::ListJobsResponse, Refusal> {
-    if !call.caller.narrow(&mut filter.project) {
-        let as_of_ms = app.cluster.now(META_GROUP);
-        return Ok(proto::ListJobsResponse { as_of_ms, ..proto::ListJobsResponse::default() });
-    }
-    let partitions = app.cluster.partitions();
-    let cursor = match &page.cursor {
-        Some(text) => Cursor::decode(text, partitions)?,
-        None => Cursor::start(partitions, 0),
-    };
-    let freshness = or_stale(page.freshness);
-    let limit = u32::try_from(page.limit).unwrap_or(u32::MAX);
-    let reads = (0..partitions).zip(&cursor.0).filter_map(|(partition, after)| {
-        let query = queries::Jobs { filter: filter.clone(), after: Some((*after)?), limit };
-        Some(async move {
-            let group = partition_group(partition);
-            Ok::<_, Refusal>((partition, read_shared(app, call, Kind::Analytics, group, query, freshness).await?))
-        })
-    });
-    let (mut pages, mut oldest) = (Vec::new(), None);
-    for answer in join_all(reads).await {
-        let (partition, (JobsPage { jobs, next }, as_of)) = answer?;
-        oldest = earlier(oldest, as_of);
-        pages.push((partition, jobs, next));
-    }
-    let texts = |job: &Job| {
-        job.metadata.len() + job.progress.as_ref().map_or(0, Bytes::len) + job.error.as_ref().map_or(0, String::len)
-    };
-    let (jobs, cursor) = merge(pages, cursor, page.limit, |job| (job.enqueued_at, job.seq), within_page(texts));
-    Ok(proto::ListJobsResponse {
-        jobs: jobs.into_iter().map(|(partition, job)| convert::jobs::job(partition, job, None, None)).collect(),
-        next_cursor: cursor.encode(),
-        as_of_ms: oldest.unwrap_or_default(),
-    })
 }
 
 /// Whether the next row of a page still fits, by the bytes of its texts; the first always does.

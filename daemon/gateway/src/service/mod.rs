@@ -2,6 +2,7 @@
 
 pub(crate) mod artifacts;
 pub(crate) mod audit;
+pub(crate) mod bulk;
 pub(crate) mod cluster;
 pub(crate) mod definitions;
 pub(crate) mod digest;
@@ -26,6 +27,7 @@ pub(crate) mod reads;
 pub(crate) mod runs;
 pub(crate) mod scaling;
 pub(crate) mod schedules;
+pub(crate) mod search;
 pub(crate) mod spread;
 pub(crate) mod streams;
 pub(crate) mod templates;

@@ -63,12 +63,16 @@ pub(crate) async fn spawn_workflow(
     let proto::SpawnWorkflowRequest { id, lease_token: token, key, detached: is_detached, workflow } = request;
     let id = convert::job_id(&id)?;
     let project_id = record(app, call, id).await?.project.into();
-    let workflow =
-        workflows::prepare(app, call, proto::StartWorkflowRequest { project_id, ..workflow.unwrap_or_default() });
+    let workflow = proto::StartWorkflowRequest { project_id, ..workflow.unwrap_or_default() };
+    let metadata = workflows::metadata(&workflow)?;
+    let workflow = workflows::prepare(app, call, workflow);
     let (charged, workflow) = workflows::charged(app, workflow.await?).await?;
     RunsAsked { operation: "child", count: 1 }.emit();
     let spawn = SpawnWorkflow { seq: id.seq, token, key, is_detached, workflow };
-    let envelope = call.envelope(None, Command::SpawnWorkflow(Box::new(spawn)));
+    let spawn = Box::new(spawn);
+    let command =
+        if metadata.is_empty() { Command::SpawnWorkflow(spawn) } else { Command::SpawnWorkflowWith(spawn, metadata) };
+    let envelope = call.envelope(None, command);
     let reply = app.cluster.propose(group(app, id)?, &envelope, Repeat::Safe, call.deadline).await;
     Ok(workflows::status_of(id.partition, &quotas::settle(app, charged, reply)?)?)
 }

@@ -49,6 +49,11 @@ pub(crate) async fn put(
             app.definitions.refuse_unknown(&app.cluster, named)?;
             Target::Job(Box::new(job))
         }
+        Some(Asked::Workflow(asked)) if !asked.metadata.is_empty() => {
+            return Err(
+                Refusal::new(Code::InvalidArgument, "workflow.metadata: workflows of schedules have none").into()
+            );
+        }
         Some(Asked::Workflow(asked)) => {
             Target::Workflow(Box::new(workflows::prepare(app, call, asked).await.map_err(within_workflow)?))
         }

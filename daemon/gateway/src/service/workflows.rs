@@ -5,24 +5,21 @@ mod start;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bravo_api::convert::reads::{Freshness, Page};
+use bravo_api::convert::reads::Freshness;
 use bravo_api::convert::workflows as convert;
 use bravo_api::json::RawJson;
 use bravo_api::{FieldError, Rejection, proto, workflow as definition};
 use bravo_cluster::Repeat;
-use bravo_cluster::protocol::{EventsRead, WorkflowRead, WorkflowsPage, queries};
-use bravo_common::ids::{GroupId, META_GROUP, partition_group};
+use bravo_cluster::protocol::{EventsRead, WorkflowRead, queries};
+use bravo_common::ids::{GroupId, partition_group};
 use bravo_model::command::AddTasks;
-use bravo_model::view::WorkflowFilter;
 use bravo_model::workflow::{NewTask, Workflow, WorkflowId};
 use bravo_model::{Code, Command, Envelope, JobId, Name, Refusal, Reply, limits};
 use bytes::Bytes;
-use futures_util::future::join_all;
 use serde_json::Value;
 
-use super::list::{Cursor, merge, within_page};
 use super::quotas::{self, Added};
-use super::reads::{Kind, earlier, or_stale, read as read_group, read_shared};
+use super::reads::{Kind, or_stale, read as read_group, read_shared};
 use super::templates::{blocking, parts};
 use super::wrong_reply;
 use crate::app::App;
@@ -31,7 +28,7 @@ use crate::rate::Charged;
 use crate::{canonical_json, depth};
 
 use start::added;
-pub(crate) use start::{charged, prepare, start};
+pub(crate) use start::{charged, metadata, prepare, start};
 
 /// A workflow with all its tasks, and those of their results that have no more than `results_max` bytes together.
 pub(crate) async fn read(
@@ -49,8 +46,12 @@ pub(crate) async fn read(
         let query = queries::Workflow { seq: id.seq, from: place };
         let (found, _) = read_shared(app, call, Kind::WorkflowStatus, group, query, freshness).await?;
         let found = found.filter(|found| call.caller.sees(&found.workflow.project));
-        let WorkflowRead { workflow, input, tasks, next } = *found.ok_or_else(|| no_workflow(id))?;
-        let whole = whole.get_or_insert_with(|| proto::Workflow { input, ..convert::summary(id.partition, workflow) });
+        let WorkflowRead { workflow, input, tasks, next, metadata } = *found.ok_or_else(|| no_workflow(id))?;
+        let whole = whole.get_or_insert_with(|| proto::Workflow {
+            input,
+            metadata,
+            ..convert::summary(id.partition, workflow)
+        });
         whole.tasks.extend(tasks.into_iter().map(|task| within(&mut room, convert::task(id.partition, task))));
         from = next;
     }
@@ -106,47 +107,6 @@ pub(crate) async fn items(
         items: found.items.into_iter().map(|item| convert::item(id.partition, &spec, item)).collect(),
         next_cursor: found.next.map(|next| next.to_string()).unwrap_or_default(),
         as_of_ms: as_of,
-    })
-}
-
-/// A page of workflows, newest first.
-pub(crate) async fn list(
-    app: &Arc<App>,
-    call: &Call,
-    mut filter: WorkflowFilter,
-    page: &Page,
-) -> Result<proto::ListWorkflowsResponse, Refusal> {
-    if !call.caller.narrow(&mut filter.project) {
-        let as_of_ms = app.cluster.now(META_GROUP);
-        return Ok(proto::ListWorkflowsResponse { as_of_ms, ..proto::ListWorkflowsResponse::default() });
-    }
-    let partitions = app.cluster.partitions();
-    let cursor = match &page.cursor {
-        Some(text) => Cursor::decode(text, partitions)?,
-        None => Cursor::start(partitions, u64::MAX),
-    };
-    let freshness = or_stale(page.freshness);
-    let limit = u32::try_from(page.limit).unwrap_or(u32::MAX);
-    let reads = (0..partitions).zip(&cursor.0).filter_map(|(partition, before)| {
-        let query = queries::Workflows { filter: filter.clone(), before: Some((*before)?), limit };
-        Some(async move {
-            let group = partition_group(partition);
-            Ok::<_, Refusal>((partition, read_shared(app, call, Kind::WorkflowStatus, group, query, freshness).await?))
-        })
-    });
-    let (mut pages, mut oldest) = (Vec::new(), None);
-    for answer in join_all(reads).await {
-        let (partition, (WorkflowsPage { workflows, next }, as_of)) = answer?;
-        oldest = earlier(oldest, as_of);
-        pages.push((partition, workflows, next));
-    }
-    let texts = |one: &Workflow| one.name.len() + one.error.as_ref().map_or(0, String::len);
-    let (workflows, cursor) =
-        merge(pages, cursor, page.limit, |one| (u64::MAX - one.started_at, one.seq), within_page(texts));
-    Ok(proto::ListWorkflowsResponse {
-        workflows: workflows.into_iter().map(|(partition, one)| convert::summary(partition, one)).collect(),
-        next_cursor: cursor.encode(),
-        as_of_ms: oldest.unwrap_or_default(),
     })
 }
 

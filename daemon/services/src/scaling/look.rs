@@ -144,7 +144,9 @@ impl Look {
         let slot_s = slot_ms as f64 / 1000.0;
         let (mut passed, mut rooms) = (HashMap::new(), Rooms::default());
         for (partition, (counts, _)) in &self.parts {
-            for queue in counts.iter().filter(|queue| !webhook::is_queue(&queue.name)) {
+            for queue in
+                counts.iter().filter(|queue| ![webhook::QUEUE, bravo_model::bulk::QUEUE].contains(&queue.name.as_str()))
+            {
                 let Some((load, totals)) = entry(&mut loads, type_of(&queue.name)) else { continue };
                 let mut gate = gates.get(&queue.name).copied().unwrap_or_default();
                 gate.is_paused = queue.paused;

@@ -42,7 +42,7 @@ fn needs(operation: &str) -> Needs {
         | "getTask" | "listItems" | "workflowEvents" | "listArtifacts" | "getArtifact" => LOOK,
         "putArtifact" => MAKE,
         "putSchedule" | "deleteSchedule" | "pauseSchedule" | "resumeSchedule" | "putWebhook" | "deleteWebhook"
-        | "putLifecycle" | "deleteLifecycle" | "listKeys" | "makeKey" | "revokeKey" => OWN_ADMIN,
+        | "startBulk" | "putLifecycle" | "deleteLifecycle" | "listKeys" | "makeKey" | "revokeKey" => OWN_ADMIN,
         "listScaling" | "getScaling" | "getScalingHistory" | "listWorkers" | "getCluster" | "compareDigests"
         | "getUpgrade" => WHOLE_READ,
         "putScaling" | "deleteScaling" | "putScalingHistory" => ADMIN,
@@ -84,6 +84,9 @@ fn operation_of(method: &str) -> String {
         ("Runs", "MakeAnswerLink") => "makeAnswerLink".into(),
         ("Runs", "MakeStreamLink") => "makeStreamLink".into(),
         ("Runs", "Park" | "Spawn") => verb.to_lowercase(),
+        ("Search", "SearchJobs") => "listJobs".into(),
+        ("Search", "SearchWorkflows") => "listWorkflows".into(),
+        ("Search", "StartBulk") => "startBulk".into(),
         ("Streams", "Emit") => "emit".into(),
         ("Streams", "Follow") => "followRun".into(),
         ("Cluster", "Get") => "getCluster".into(),

@@ -75,6 +75,8 @@ pub(crate) struct Args {
     /// A JSON object that goes with the job
     #[arg(long, value_name = "JSON")]
     metadata: Option<String>,
+    #[command(flatten)]
+    attributes: crate::search::Attributes,
     /// Repeating the command under one key returns the first answer
     #[arg(long, value_name = "KEY", conflicts_with = "lines")]
     idempotency_key: Option<String>,
@@ -135,7 +137,7 @@ impl Args {
             }
             job = job.metadata_text(metadata);
         }
-        Ok(job)
+        Ok(self.attributes.give(job, |job, name, value| job.attribute(name, value))?)
     }
 
     fn with_payload(&self, job: NewJob) -> Result<NewJob, Failure> {

@@ -9,6 +9,7 @@ use clap::Subcommand;
 use crate::exit::Failure;
 use crate::global::Global;
 use crate::output::{Table, fields, more, or_dash, show};
+use crate::search::Search;
 
 /// Characters of an error in a list.
 const ERROR_CHARS: usize = 80;
@@ -30,6 +31,8 @@ enum Command {
     },
     /// List jobs
     List {
+        #[command(flatten)]
+        search: Search,
         /// Of this queue only
         #[arg(long)]
         queue: Option<String>,
@@ -68,12 +71,13 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
     match args.command {
         Command::Enqueue(args) => enqueue::run(*args, &client, global).await?,
         Command::Get { id } => show(global.output, &JobAnswer::from(client.job(&id).await?), details)?,
-        Command::List { queue, state, project, limit, cursor } => {
+        Command::List { search: Search { filter, order }, queue, state, project, limit, cursor } => {
             let state = state.map(|name| serde_json::from_value(name.into())).transpose();
             let state = state.map_err(|error| Failure::Usage(format!("--state: {error}")))?;
-            let query = ListJobsQuery { queue, state, project_id: project, limit, cursor, ..Default::default() };
-            let list = query.into_message().map_err(|refusal| Failure::Usage(refusal.to_string()))?;
-            show(global.output, &JobListAnswer::from(client.jobs(list).await?), rows)?;
+            let query =
+                ListJobsQuery { filter, order, queue, state, project_id: project, limit, cursor, ..Default::default() };
+            let list = query.into_search().map_err(|refusal| Failure::Usage(refusal.to_string()))?;
+            show(global.output, &JobListAnswer::from(client.search_jobs(list).await?), rows)?;
         }
         Command::Cancel { id } => show(global.output, &client.cancel_job(&id).await?.into(), state)?,
         Command::Retry { id } => show(global.output, &client.retry_job(&id).await?.into(), state)?,

@@ -91,6 +91,8 @@ struct Start {
     /// While a run with this key is kept, also after its end, print its id and start no other
     #[arg(long, value_name = "KEY")]
     run_key: Option<String>,
+    #[command(flatten)]
+    attributes: crate::search::Attributes,
 }
 
 pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
@@ -132,5 +134,6 @@ async fn begin(start: Start, client: &Client) -> Result<(), Failure> {
     if let Some(key) = start.run_key {
         job = job.run_key(key);
     }
+    let job = start.attributes.give(job, |job, name, value| job.attribute(name, value))?;
     put(&format!("{}\n", client.start_job(job).await?.id())).map(drop)
 }

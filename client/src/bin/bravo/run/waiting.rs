@@ -1,7 +1,8 @@
 //! `bravo run list`: what runs wait for.
 
-use bravo_client::json::{JobListAnswer, WhyAnswer};
-use bravo_client::{Client, proto};
+use bravo_client::json::{JobListAnswer, ListJobsQuery, State, WhyAnswer};
+use bravo_client::{Client, Error};
+use bravo_model::JobState;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 
@@ -16,6 +17,8 @@ const OF_RUNS: [&str; 4] = ["answer", "signal", "child", "timer"];
 
 #[derive(clap::Args)]
 pub(super) struct Args {
+    #[command(flatten)]
+    search: crate::search::Search,
     /// Of this queue only
     #[arg(long)]
     queue: Option<String>,
@@ -47,15 +50,17 @@ struct Page {
 }
 
 pub(super) async fn run(args: Args, client: &Client, format: Format) -> Result<(), Failure> {
-    let list = proto::ListJobsRequest {
-        queue: args.queue.unwrap_or_default(),
-        state: proto::JobState::Blocked.into(),
-        project_id: args.project.unwrap_or_default(),
+    let query = ListJobsQuery {
+        filter: args.search.filter,
+        order: args.search.order,
+        queue: args.queue,
+        state: Some(State(JobState::Blocked)),
+        project_id: args.project,
         limit: args.limit,
-        cursor: args.cursor.unwrap_or_default(),
-        read: None,
+        cursor: args.cursor,
+        ..ListJobsQuery::default()
     };
-    let page = JobListAnswer::from(client.jobs(list).await?);
+    let page = JobListAnswer::from(client.search_jobs(query.into_search().map_err(Error::Refused)?).await?);
     let asked = page.jobs.into_iter().map(|job| async move {
         let waits = WhyAnswer::from(client.why(&job.id).await?);
         Ok::<_, Failure>(Waiting { id: job.id, queue: job.queue, project_id: job.project_id, waits })

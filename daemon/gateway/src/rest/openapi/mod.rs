@@ -12,7 +12,9 @@ mod shared;
 
 use std::sync::LazyLock;
 
-use bravo_api::json::{DeliveryBody, EmittedAnswer, JobEventAnswer, StreamEndAnswer, WorkflowEventAnswer};
+use bravo_api::json::{
+    BulkProgress, DeliveryBody, EmittedAnswer, JobEventAnswer, StreamEndAnswer, WorkflowEventAnswer,
+};
 use bravo_api::problem::Problem;
 use utoipa::OpenApi;
 
@@ -50,6 +52,7 @@ use utoipa::OpenApi;
         super::jobs::why,
         super::jobs::cancel,
         super::jobs::retry,
+        super::bulk::start,
         super::runs::journal,
         super::runs::park,
         super::runs::spawn,
@@ -136,7 +139,7 @@ use utoipa::OpenApi;
         super::artifacts::put,
         super::artifacts::delete,
     ),
-    components(schemas(Problem, JobEventAnswer, WorkflowEventAnswer, DeliveryBody, EmittedAnswer, StreamEndAnswer))
+    components(schemas(Problem, BulkProgress, JobEventAnswer, WorkflowEventAnswer, DeliveryBody, EmittedAnswer, StreamEndAnswer))
 )]
 struct Interface;
 

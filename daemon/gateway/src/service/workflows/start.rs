@@ -34,6 +34,7 @@ pub(crate) async fn start(
 ) -> Result<proto::WorkflowStatusResponse, Rejection> {
     let project = convert::project(&request.project_id)?;
     call.caller.may_write(&project)?;
+    let metadata = metadata(&request)?;
     let prepared = match prepare(app, call, request).await {
         Ok(new) => charged(app, new).await.map_err(Into::into),
         Err(rejection) => Err(rejection),
@@ -58,9 +59,18 @@ pub(crate) async fn start(
         }
         Err(refused) => return Err(refused),
     };
-    let envelope = call.envelope(Some(idempotency), Command::StartWorkflow(Box::new(new)));
+    let new = Box::new(new);
+    let command =
+        if metadata.is_empty() { Command::StartWorkflow(new) } else { Command::StartWorkflowWith(new, metadata) };
+    let envelope = call.envelope(Some(idempotency), command);
     let reply = app.cluster.propose(group, &envelope, Repeat::Safe, call.deadline).await;
     Ok(status_of(partition, &quotas::settle(app, charged, reply)?)?)
+}
+
+/// The metadata that a workflow is to have; empty: none.
+pub(crate) fn metadata(request: &proto::StartWorkflowRequest) -> Result<Bytes, Refusal> {
+    depth::check_text("metadata", [request.metadata.as_ref()])?;
+    bravo_api::convert::search::metadata(request.metadata.clone())
 }
 
 /// Charges a workflow's project for what comes of it.
