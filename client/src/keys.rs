@@ -2,13 +2,9 @@
 
 use bravo_api::json::{AuditAnswer, KeyListAnswer, MadeKeyAnswer};
 use bravo_api::{Code, Timestamp};
-use bytes::Bytes;
 use http::Request;
-use http::header::CONTENT_TYPE;
-use http_body_util::Full;
 use serde_json::json;
 use tonic::body::Body;
-use uuid::Uuid;
 
 use crate::rest::{Tries, encoded, json};
 use crate::{Client, Error};
@@ -24,18 +20,7 @@ impl Client {
         expires_at: Option<Timestamp>,
     ) -> Result<MadeKeyAnswer, Error> {
         let body = json!({"name": name, "project_id": project, "roles": roles, "expires_at": expires_at});
-        let body = Bytes::from(body.to_string());
-        let idempotency = Uuid::new_v4().to_string();
-        let mut tries = Tries::default();
-        loop {
-            let request = Request::post("/api/v1/keys")
-                .header(CONTENT_TYPE, "application/json")
-                .header("idempotency-key", &idempotency);
-            match self.ask(request, Body::new(Full::from(body.clone())), &tries.moved).await {
-                Ok((_, answer)) => return json(answer).await,
-                Err(error) => tries.again(self, error).await?,
-            }
-        }
+        self.post("/api/v1/keys", &body).await
     }
 
     /// A page of the keys that the caller may see, the oldest first.

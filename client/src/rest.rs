@@ -8,7 +8,7 @@ use bravo_api::{Code, Problem, Refusal};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Request, Response};
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, Full};
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
@@ -30,6 +30,20 @@ impl Client {
         loop {
             match self.ask(Request::get(at), Body::empty(), &tries.moved).await {
                 Ok(answer) => return Ok(answer),
+                Err(error) => tries.again(self, error).await?,
+            }
+        }
+    }
+
+    /// Posts JSON under an idempotency key of its own, so that it can be tried again.
+    pub(crate) async fn post<T: DeserializeOwned>(&self, at: &str, body: &serde_json::Value) -> Result<T, Error> {
+        let (body, idempotency) = (Bytes::from(body.to_string()), uuid::Uuid::new_v4().to_string());
+        let mut tries = Tries::default();
+        loop {
+            let request =
+                Request::post(at).header(CONTENT_TYPE, "application/json").header("idempotency-key", &idempotency);
+            match self.ask(request, Body::new(Full::from(body.clone())), &tries.moved).await {
+                Ok((_, answer)) => return json(answer).await,
                 Err(error) => tries.again(self, error).await?,
             }
         }

@@ -1,9 +1,12 @@
 //! Calls on schedules.
 
-use bravo_api::proto;
+use bravo_api::json::{BackfillAnswer, ScheduleRunAnswer, ScheduleRunListAnswer};
+use bravo_api::{Timestamp, proto};
+use serde_json::json;
 
 use crate::client::Repeat;
 use crate::net::Link;
+use crate::rest::{encoded, json};
 use crate::{Client, Error};
 
 impl Client {
@@ -34,6 +37,27 @@ impl Client {
     pub async fn resume_schedule(&self, name: &str) -> Result<proto::Schedule, Error> {
         let send = |link: Link, request| async move { link.schedules().resume(request).await };
         self.call(named(name), Repeat::Always, send).await
+    }
+
+    /// Reads a page of the runs that a schedule started, newest first.
+    pub async fn schedule_runs(&self, name: &str, cursor: Option<&str>) -> Result<ScheduleRunListAnswer, Error> {
+        let at = format!("/api/v1/schedules/{}/runs?cursor={}", encoded(name), encoded(cursor.unwrap_or_default()));
+        json(self.read(&at).await?.1).await
+    }
+
+    /// Starts a run of a schedule now.
+    pub async fn run_schedule(&self, name: &str) -> Result<ScheduleRunAnswer, Error> {
+        self.post(&format!("/api/v1/schedules/{}/runs", encoded(name)), &json!({})).await
+    }
+
+    /// Starts a run for each tick from one time to another, or to now, that has none in the schedule's history.
+    pub async fn backfill_schedule(
+        &self,
+        name: &str,
+        from: Timestamp,
+        to: Option<Timestamp>,
+    ) -> Result<BackfillAnswer, Error> {
+        self.post(&format!("/api/v1/schedules/{}/backfill", encoded(name)), &json!({"from": from, "to": to})).await
     }
 
     /// Deletes a schedule; what it started goes on.

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use bravo_api::json::WorkflowStatusAnswer;
 use bravo_api::{convert, proto};
 use bytes::Bytes;
 use tonic::Streaming;
 
 use crate::client::Repeat;
 use crate::net::Link;
+use crate::rest::encoded;
 use crate::{Client, Error};
 
 impl Client {
@@ -84,6 +86,13 @@ impl Client {
     /// Goes on with a failed or cancelled workflow from what did not succeed.
     pub async fn retry_workflow(&self, id: &str) -> Result<proto::WorkflowStatusResponse, Error> {
         self.call(named(id), Repeat::Unsent, |link, request| async move { link.workflows().retry(request).await }).await
+    }
+
+    /// Goes on with a workflow that is over from a task, which is done anew with all that depends on it.
+    pub async fn retry_workflow_from(&self, id: &str, task: &str) -> Result<proto::WorkflowStatusResponse, Error> {
+        let (at, body) = (format!("/api/v1/workflows/{}/retry", encoded(id)), serde_json::json!({"from": task}));
+        let WorkflowStatusAnswer { id, status } = self.post(&at, &body).await?;
+        Ok(proto::WorkflowStatusResponse { id, status: proto::WorkflowStatus::from(status.0).into() })
     }
 
     /// Tells a workflow something (JSON text; empty: null) that a task waits for, or will.

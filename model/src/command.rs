@@ -289,6 +289,20 @@ pub enum Command {
     StartBulk(Box<NewJob>, Vec<u64>),
     /// Rules 5: carries a bulk action out on some jobs; each stands for itself.
     ChangeEach(bulk::Action, Vec<bulk::Found>),
+    /// Rules 5: starts what a schedule starts, beside its own ticks.
+    RunSchedule {
+        /// The schedule.
+        name: Name,
+        /// The past tick that it is for; none: it is for no tick.
+        tick: Option<Time>,
+    },
+    /// Rules 5: goes on with a workflow that is over from a task, which is done anew with all that depends on it.
+    RetryWorkflowFrom {
+        /// The workflow.
+        seq: u64,
+        /// The task.
+        task: Name,
+    },
 }
 
 /// Leases of a queue whose limits hold at its home, for jobs that are in another partition.

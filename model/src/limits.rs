@@ -154,6 +154,10 @@ pub const TIMETABLE_TICKS: usize = 32;
 pub const TIMETABLES_MAX: usize = 500;
 /// Runs of one schedule that wait for the ones before.
 pub const SCHEDULE_QUEUED_MAX: u32 = 100;
+/// Runs that a schedule remembers.
+pub const SCHEDULE_HISTORY_MAX: u64 = 500;
+/// Ticks of one backfill.
+pub const BACKFILL_TICKS_MAX: usize = 100;
 /// Longest time that a schedule's tick may be late and still start its run: one day.
 pub const CATCH_UP_MS_MAX: u64 = 86_400_000;
 /// Bytes of an artifact's path.

@@ -9,6 +9,7 @@ use crate::command::Eta;
 use crate::id::Name;
 use crate::job::JobState;
 use crate::run::Entry;
+use crate::schedule::Started;
 use crate::workflow::{Status, TemplateRef};
 
 /// What applying one command answers.
@@ -98,6 +99,13 @@ pub enum Reply {
     Lent(u32),
     /// One per journal or park, in order.
     Runs(Vec<RunResult>),
+    /// A schedule's run for a tick, or for none.
+    ScheduleRun {
+        /// The run.
+        started: Started,
+        /// The tick had it already.
+        duplicate: bool,
+    },
 }
 
 /// A lease as it was when it was given out, in whatever partition.

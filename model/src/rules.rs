@@ -10,7 +10,7 @@
 //! | 2 | schedules tick when the leader says, see [`crate::schedule`]; a whole group can be paused |
 //! | 3 | expressions compare what has an order and keep whole numbers; inputs that are none; lost leases and retries leave progress; webhooks may have two secrets, and try for three days |
 //! | 4 | runs, see [`crate::run`]; unique keys that hold while their jobs are kept |
-//! | 5 | attributes to search by, metadata of workflows, bulk actions; children are in their parent's trace; events that scaling expects |
+//! | 5 | attributes to search by, metadata of workflows, bulk actions; children are in their parent's trace; events that scaling expects; schedules remember their runs and start more when asked; workflows are retried from a task |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -46,6 +46,8 @@ pub const RUNS: u32 = 4;
 
 /// From these rules on jobs and workflows are found by their attributes.
 pub const ATTRIBUTES: u32 = 5;
+/// From these rules on a schedule remembers the runs that it started.
+pub(crate) const SCHEDULE_HISTORY: u32 = 5;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;
@@ -54,7 +56,7 @@ const SET_TIMETABLES: u32 = 61;
 /// The last command of rules 4.
 const SET_LINK_SECRET: u32 = 68;
 /// The last command of rules 5.
-const LAST_OF_RULES_5: u32 = 72;
+const LAST_OF_RULES_5: u32 = 74;
 
 /// The rules of one group, as they are kept there; none: the first ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

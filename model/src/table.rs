@@ -43,6 +43,7 @@
 //! | 57 SCHEDULE_TARGET | h16(name) | [`Target`] and the text it came from | as the schedule |
 //! | 58 SCHEDULES | - | `u64` how many there are | for ever |
 //! | 59 TICKS_WANTED | h16(schedule) | - | while its leader is to work out more ticks |
+//! | 5a SCHEDULE_RUN | h16(schedule) newest-first(its number among the runs) | [`Started`](crate::schedule::Started) | as the schedule, until too many came after it |
 //! | 60 WORKFLOW | wf | [`Workflow`] | until removed, with all its rows |
 //! | 61 INPUT | wf | JSON text | as the workflow |
 //! | 62 SPEC | wf task | [`NewTask`], never rewritten | as the workflow |
@@ -223,6 +224,7 @@ pub mod tag {
     pub const SCHEDULE_TARGET: u8 = 0x57;
     pub const SCHEDULES: u8 = 0x58;
     pub const TICKS_WANTED: u8 = 0x59;
+    pub const SCHEDULE_RUN: u8 = 0x5a;
     pub const WORKFLOW: u8 = 0x60;
     pub const INPUT: u8 = 0x61;
     pub const SPEC: u8 = 0x62;

@@ -6,14 +6,17 @@
 
 mod artifacts;
 mod backup;
+mod caller;
 mod children;
 mod cluster;
+mod decisions;
 mod enqueue;
 mod events;
 mod jobs;
 mod keys;
 mod leases;
 mod lifecycle;
+mod load;
 mod objects;
 mod page;
 mod questions;
@@ -22,22 +25,26 @@ mod quotas;
 mod raw;
 mod runs;
 mod scaling;
+mod schedule_runs;
 mod schedules;
 mod search;
 mod streams;
 mod tasks;
 mod templates;
+mod waits;
 mod webhooks;
 mod workers;
 mod workflows;
 
 pub use artifacts::{ArtifactAnswer, ArtifactListAnswer, ArtifactQuery, ArtifactSummary, ListArtifactsQuery};
 pub use backup::{BackupQuery, MissingArtifact, MissingArtifacts, RestoreAnswer, RestoreQuery};
+pub use caller::CallerAnswer;
 pub use children::{ChildAnswer, ChildBody, ChildWorkflowBody, ChildrenAnswer, ChildrenBody};
 pub use cluster::{
     AddMemberBody, ClusterAnswer, ClusterQuery, ClusterStateAnswer, DigestAnswer, DigestQuery, Group, GroupDigest,
     Member, NodeAnswer, NodeVersion, PartitionAnswer, ReplicaDigest, TransferAnswer, TransferBody, UpgradeAnswer,
 };
+pub use decisions::{DecisionAnswer, DecisionListAnswer};
 pub use enqueue::{EnqueueAnswer, EnqueueBody, EnqueuedAnswer, EtaAnswer};
 pub use events::{EventsQuery, JobEventAnswer, event_text};
 pub use jobs::{JobAnswer, JobListAnswer, JobStateAnswer, ListJobsQuery, ReadQuery, State, WaitQuery, WhyAnswer};
@@ -49,6 +56,7 @@ pub use leases::{
     NackBody, NackItem,
 };
 pub use lifecycle::{LifecycleAnswer, LifecycleBody, RuleAnswer, RuleBody};
+pub use load::{LoadAnswer, LoadPoint, LoadQuery};
 pub(crate) use objects::Objects;
 pub use page::PageQuery;
 pub use questions::{LinkAnswer, LinkBody, ListQuestionsQuery, QuestionAnswer, QuestionListAnswer};
@@ -66,12 +74,16 @@ pub use scaling::{
     BehaviourBody, BlockBody, ForecastAnswer, ForecastPointAnswer, ObjectiveBody, ScalingAnswer, ScalingBody,
     ScalingHistoryAnswer, ScalingHistoryBody, ScalingListAnswer,
 };
+pub use schedule_runs::{BackfillAnswer, BackfillBody, ScheduleRunAnswer, ScheduleRunListAnswer, ScheduleRunsQuery};
 pub use schedules::{ListSchedulesQuery, ScheduleAnswer, ScheduleBody, ScheduleListAnswer, target_text};
 pub use search::{BulkBody, BulkProgress, ListOrder};
 pub use streams::{EmitAnswer, EmitBody, EmittedAnswer, EmittedBody, StreamEndAnswer, streamed_text};
 pub use tasks::{CompensateBody, SubWorkflowBody, TaskBody};
 pub use templates::{
     ListTemplatesQuery, PreviewAnswer, PreviewBody, TemplateAnswer, TemplateListAnswer, TemplateQuery, TemplateSummary,
+};
+pub use waits::{
+    ApprovalAnswer, ApprovalListAnswer, ListApprovalsQuery, RetryWorkflowBody, TaskWhy, WorkflowWhyAnswer,
 };
 pub use webhooks::{DeliveryBody, ListWebhooksQuery, WebhookAnswer, WebhookBody, WebhookListAnswer, WebhookQuery};
 pub use workers::{WorkerAnswer, WorkersAnswer};

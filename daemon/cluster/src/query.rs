@@ -243,8 +243,12 @@ fn items(
         return Some(ItemsRead { project, spec: None, items: Vec::new(), next: None });
     };
     let (mut items, mut bytes, mut index) = (Vec::new(), 0, from);
+    let gathered = if spec.foreach.is_some() { view::gathered(rows, seq, place) } else { Vec::new() };
     let next = loop {
-        let Some(item) = view::item(rows, &workflow, (place, &spec), index) else { break None };
+        let Some(mut item) = view::item(rows, &workflow, (place, &spec), index) else { break None };
+        if item.result.is_none() && item.task.state == TaskState::Succeeded {
+            item.result = gathered.get(index as usize).cloned();
+        }
         if wanted.is_none_or(|state| state == item.task.state) {
             let error = item.task.error.as_ref().map_or(0, String::len);
             bytes += item.value.len() + item.result.as_ref().map_or(0, bytes::Bytes::len) + error + ROW_BYTES;

@@ -28,7 +28,9 @@ use super::auth::access::Access;
 use super::auth::{Audit, Caller, Door};
 use super::body::Budget;
 use super::service::artifacts::Turns;
+use super::service::decisions::Decisions;
 use super::service::definitions::Definitions;
+use super::service::load::History;
 use super::service::placement::Placement;
 use super::service::quotas::Rates;
 use super::service::templates::{Catalog, Compiled};
@@ -97,6 +99,10 @@ pub(crate) struct App {
     pub(crate) gauges: QueueGauges,
     /// What went through queues while this node led them.
     pub(crate) flows: FlowCounters,
+    /// What scaling decided lately.
+    pub(crate) decisions: Decisions,
+    /// The load of the last day.
+    pub(crate) load: parking_lot::Mutex<History>,
     /// Where jobs go that may go anywhere.
     pub(crate) placement: Placement,
     /// Artifacts under way.
@@ -143,6 +149,8 @@ impl App {
             drain: CancellationToken::new(),
             gauges: QueueGauges::default(),
             flows: FlowCounters::default(),
+            decisions: Decisions::new(config.scaling.tick_ms),
+            load: parking_lot::Mutex::default(),
             placement: Placement::default(),
             artifact_turns: Turns::default(),
             templates: Catalog::default(),

@@ -54,7 +54,7 @@ use tokio_util::sync::CancellationToken;
 
 use app::App;
 use front::Front;
-use service::{gauges, readiness};
+use service::{decisions, gauges, load, readiness};
 use tls::PublicTls;
 
 /// How often those who watch the health over gRPC are told.
@@ -102,6 +102,8 @@ impl Gateway {
         let books =
             tokio::spawn(tasks.clone().watched("keeping books".into(), keep_books(self.app.clone(), served.clone())));
         gauges::follow_leaders(&self.app);
+        tasks.spawn_essential("sampling the load", load::sample(self.app.clone()));
+        tasks.spawn_essential("noting decisions of scaling", decisions::follow(self.app.clone()));
         if let Some(tls) = self.tls.clone() {
             let files = tls.files();
             tasks.spawn_essential(

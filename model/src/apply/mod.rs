@@ -149,7 +149,7 @@ impl State<'_> {
             Command::StartWorkflow(new) => self.start_workflow(*new, Bytes::new()),
             Command::CancelWorkflow(seq) => self.cancel_workflow(seq),
             Command::PauseWorkflow { seq, paused } => self.pause_workflow(seq, paused),
-            Command::RetryWorkflow(seq) => self.retry_workflow(seq),
+            Command::RetryWorkflow(seq) => self.retry_workflow(seq, None),
             Command::Signal { seq, name, payload } => self.signal(seq, &name, payload),
             Command::AddTasks(add) => self.add_tasks(*add),
             Command::MakeKey(new) => self.make_key(*new),
@@ -186,6 +186,8 @@ impl State<'_> {
             Command::SpawnWorkflowWith(spawn, metadata) => self.spawn_workflow(*spawn, metadata),
             Command::StartBulk(job, last_seqs) => self.start_bulk(*job, last_seqs),
             Command::ChangeEach(action, jobs) => self.change_each(action, &jobs),
+            Command::RunSchedule { name, tick } => self.run_schedule_by_hand(&name, tick),
+            Command::RetryWorkflowFrom { seq, task } => self.retry_workflow(seq, Some(&task)),
         }
     }
 

@@ -34,7 +34,7 @@ pub struct Violation {
 type Invariant = (&'static str, fn(&Census) -> Vec<String>);
 
 /// Every invariant.
-const ALL: [Invariant; 32] = [
+const ALL: [Invariant; 33] = [
     ("rows_decode", jobs::rows_decode),
     ("one_place_per_job", jobs::one_place_per_job),
     ("index_rows_follow_from_jobs", jobs::index_rows_follow_from_jobs),
@@ -67,6 +67,7 @@ const ALL: [Invariant; 32] = [
     ("webhooks_are_counted", webhooks::webhooks_are_counted),
     ("schedules_have_due", schedules::schedules_have_due),
     ("timetables_are_in_order", schedules::timetables_are_in_order),
+    ("histories_are_bounded", schedules::histories_are_bounded),
 ];
 
 /// Checks every invariant; reads every row.

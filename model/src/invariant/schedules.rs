@@ -49,3 +49,11 @@ pub(super) fn timetables_are_in_order(census: &Census) -> Vec<String> {
     wrong.extend(wanted.difference(&there).map(|key| format!("{key:?} is of no schedule")));
     wrong
 }
+
+pub(super) fn histories_are_bounded(census: &Census) -> Vec<String> {
+    let numbers = |runs: u64| runs.saturating_sub(limits::SCHEDULE_HISTORY_MAX) + 1..=runs;
+    let keys =
+        |(hash, row): (H16, ScheduleRow)| numbers(row.first.runs).map(move |run| table::schedule_run(&hash, run));
+    let allowed: BTreeSet<Key> = all(census).into_iter().flat_map(keys).collect();
+    census.keys(tag::SCHEDULE_RUN).difference(&allowed).map(|key| format!("{key:?} is left over")).collect()
+}

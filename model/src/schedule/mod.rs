@@ -93,6 +93,41 @@ pub enum Run {
     Workflow(u64),
 }
 
+/// Why a schedule started a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Cause {
+    /// A tick came.
+    Tick,
+    /// A caller asked for a run now.
+    Manual,
+    /// A caller asked for the run of a past tick.
+    Backfill,
+}
+
+impl Cause {
+    /// The cause's name in the public contract.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Tick => "tick",
+            Self::Manual => "manual",
+            Self::Backfill => "backfill",
+        }
+    }
+}
+
+/// A run as its schedule remembers it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Started {
+    /// The job or workflow.
+    pub run: Run,
+    /// Why it was started.
+    pub cause: Cause,
+    /// The tick that it is for; of a manual run, when it was asked for.
+    pub tick: Time,
+    /// When it was started.
+    pub at: Time,
+}
+
 /// A schedule's record, and the first part of its [row](ScheduleRow). What it starts is a row of its own and is not
 /// rewritten with each tick.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -73,6 +73,11 @@ pub(crate) fn due_schedule(at: Time, hash: &H16) -> Key {
     due(at, due::SCHEDULE, hash)
 }
 
+/// SCHEDULE_RUN; newest first.
+pub(crate) fn schedule_run(hash: &H16, number: u64) -> Key {
+    key(tag::SCHEDULE_RUN, &[hash, &(!number).to_be_bytes()])
+}
+
 /// The task in the rest of a DUE key.
 pub(crate) fn due_task_of(what: &[u8]) -> Option<TaskRef> {
     task_in(what)

@@ -6,7 +6,7 @@
 //!   many jobs    list, search_jobs           (bounded)
 //!   runs         run, journal, waits, questions, question, link_secret
 //!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows,
-//!                search_workflows, workflow_metadata
+//!                search_workflows, workflow_metadata, gathered, approvals
 //!   queues       queue, queues, load, lanes, deliverable, deliverable_at, offer, held, lendable, loans, lent, urgency
 //!   artifacts    artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves, put_away,
 //!                shard_refs, stays
@@ -18,6 +18,7 @@
 //! ```
 
 mod access;
+mod approvals;
 mod artifact;
 mod known;
 mod lanes;
@@ -33,6 +34,7 @@ mod why;
 mod workflow;
 
 pub use access::{audit, key, keys, quota, quotas, usage};
+pub use approvals::{Approval, approvals};
 pub use artifact::{
     Found, artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves,
     put_away, shard_refs, stays,
@@ -46,13 +48,13 @@ pub use queue::{
 };
 pub use run::{OpenQuestion, journal, link_secret, question, questions, run, waits};
 pub use scaling::{scaling_memories, scaling_memory, scalings};
-pub use schedule::{TicksWanted, schedule, schedules, ticks_outdated, ticks_wanted};
+pub use schedule::{TicksWanted, schedule, schedule_runs, schedules, ticks_outdated, ticks_wanted};
 pub use search::{Order, Paging, search_jobs, search_workflows};
 pub use template::{template, template_changes, templates};
 pub use webhook::{subscriptions, webhook, webhooks, webhooks_of};
 pub use why::{Why, why};
 pub use workflow::{ItemView, TaskView, Unprepared, WorkflowFilter, events, item, opened, task_id, task_named, tasks};
-pub use workflow::{unprepared, workflow, workflow_input, workflow_metadata, workflows};
+pub use workflow::{gathered, unprepared, workflow, workflow_input, workflow_metadata, workflows};
 
 use crate::Time;
 use crate::command::{Idempotency, NodeRecord};

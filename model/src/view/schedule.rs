@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::Time;
 use crate::id::Name;
 use crate::row;
-use crate::schedule::{Schedule, ScheduleRow, Target};
+use crate::schedule::{Schedule, ScheduleRow, Started, Target};
 use crate::table::{self, H16, tag};
 use crate::txn::{Key, Read};
 
@@ -26,6 +26,17 @@ pub fn schedules(rows: &impl Read) -> Vec<Schedule> {
         true
     });
     schedules
+}
+
+/// The runs that a schedule remembers, newest first from a number down; each with its number.
+pub fn schedule_runs(rows: &impl Read, name: &Name, from: u64, limit: usize) -> Vec<(u64, Started)> {
+    let hash = table::h16(&[name.as_str()]);
+    let mut runs = Vec::new();
+    row::walk(rows, &table::schedule_run(&hash, from), &table::by_hash(tag::SCHEDULE_RUN, &hash), &mut |key, value| {
+        runs.extend(row::parse(rows, key, value).map(|started| (!table::last_u64(key), started)));
+        runs.len() < limit
+    });
+    runs
 }
 
 /// A schedule whose leader is to work out more ticks.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 use super::{Order, Paging, search_workflows};
 use crate::filter::{Condition, Filter, Number, Text};
@@ -35,7 +36,7 @@ pub struct ItemView {
     pub value: Bytes,
     /// What is kept of it, with the state that callers see.
     pub task: Task,
-    /// Its result, as JSON text. When all are done, the task has them in its own.
+    /// Its result, as JSON text. When all are done, the task has them in its own: see [`gathered`].
     pub result: Option<Bytes>,
 }
 
@@ -139,6 +140,13 @@ pub fn item(rows: &impl Read, workflow: &Workflow, (place, spec): (u32, &NewTask
     let leased = show_job(rows, &mut task);
     task.state = shown(workflow, spec, &task, leased);
     Some(ItemView { index, value, task, result: rows.get(&table::of_task(tag::OUTPUT, at)) })
+}
+
+/// The results of a task's items by their index, once they have become the task's own; none before.
+pub fn gathered(rows: &impl Read, seq: u64, place: u32) -> Vec<Bytes> {
+    let list = rows.get(&table::of_task(tag::OUTPUT, TaskRef::whole(seq, place))).unwrap_or_default();
+    let results: Vec<&RawValue> = serde_json::from_slice(&list).unwrap_or_default();
+    results.into_iter().map(|result| list.slice_ref(result.get().as_bytes())).collect()
 }
 
 /// While a job lives, it knows best how far it is. Answers whether a worker holds it.

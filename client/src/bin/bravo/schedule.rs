@@ -1,13 +1,13 @@
-//! `bravo schedule`: put, look at, pause and delete schedules.
+//! `bravo schedule`: put, look at, pause, run and delete schedules.
 
-use bravo_client::json::{self, ScheduleAnswer, ScheduleBody, ScheduleListAnswer};
+use bravo_client::json::{self, ScheduleAnswer, ScheduleBody, ScheduleListAnswer, ScheduleRunAnswer};
 use bravo_client::{Timestamp, proto};
 use clap::Subcommand;
 
 use crate::definition;
 use crate::exit::Failure;
 use crate::global::{Format, Global};
-use crate::output::{Table, fields, or_dash, put, show};
+use crate::output::{Table, fields, more, or_dash, put, show};
 use crate::workflow::raw;
 
 #[derive(clap::Args)]
@@ -28,6 +28,27 @@ enum Command {
     Pause(Named),
     /// End a pause
     Resume(Named),
+    /// Start a run now, even if the schedule is paused or its last run is not over
+    Run(Named),
+    /// Start a run for each past tick that has none, up to 100
+    Backfill {
+        /// The schedule
+        name: String,
+        /// Ticks from this time on, in RFC 3339
+        #[arg(long, value_name = "TIME")]
+        from: Timestamp,
+        /// Ticks up to and including this time; up to now if absent
+        #[arg(long, value_name = "TIME")]
+        to: Option<Timestamp>,
+    },
+    /// List the runs that a schedule started, newest first
+    History {
+        /// The schedule
+        name: String,
+        /// Go on where the last page ended
+        #[arg(long)]
+        cursor: Option<String>,
+    },
     /// Delete a schedule; its running jobs and workflows continue
     Delete(Named),
 }
@@ -73,6 +94,18 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
         Command::Pause(Named { name }) => client.pause_schedule(&name).await?,
         Command::Resume(Named { name }) => client.resume_schedule(&name).await?,
         Command::Delete(Named { name }) => return Ok(client.delete_schedule(&name).await?),
+        Command::Run(Named { name }) => {
+            return show(global.output, &client.run_schedule(&name).await?, |run| fields(&[("id", run.id.clone())]));
+        }
+        Command::Backfill { name, from, to } => {
+            return show(global.output, &client.backfill_schedule(&name, from, to).await?, |done| {
+                fields(&[("started", done.started.len().to_string()), ("existing", done.existing.len().to_string())])
+            });
+        }
+        Command::History { name, cursor } => {
+            let page = client.schedule_runs(&name, cursor.as_deref()).await?;
+            return show(global.output, &page, |page| history(&page.runs) + &more(page.next_cursor.as_ref()));
+        }
         Command::List => {
             let list = client.schedules().await?;
             match global.output {
@@ -129,6 +162,15 @@ fn listed(schedules: &[proto::Schedule]) -> String {
             one.runs.to_string(),
             starts(one),
         ]);
+    }
+    table.render()
+}
+
+fn history(runs: &[ScheduleRunAnswer]) -> String {
+    let mut table = Table::new(&["id", "cause", "scheduled", "state", "finished"]);
+    for run in runs {
+        let (state, finished) = (or_dash(run.state.as_ref()), or_dash(run.finished_at));
+        table.row([run.id.clone(), run.cause.clone(), run.scheduled_at.to_string(), state, finished]);
     }
     table.render()
 }

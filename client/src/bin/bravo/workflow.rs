@@ -36,7 +36,13 @@ enum Command {
     /// End a pause
     Resume(Named),
     /// Repeat what did not succeed of a failed or cancelled workflow
-    Retry(Named),
+    Retry {
+        /// The workflow
+        id: String,
+        /// Also repeat this task and all that depends on it; the workflow may have succeeded
+        #[arg(long, value_name = "TASK")]
+        from: Option<String>,
+    },
     /// Send a signal that a task waits for, or will wait for
     Signal {
         /// The workflow
@@ -201,7 +207,8 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
         Command::Cancel(Named { id }) => client.cancel_workflow(&id).await?,
         Command::Pause(Named { id }) => client.pause_workflow(&id).await?,
         Command::Resume(Named { id }) => client.resume_workflow(&id).await?,
-        Command::Retry(Named { id }) => client.retry_workflow(&id).await?,
+        Command::Retry { id, from: None } => client.retry_workflow(&id).await?,
+        Command::Retry { id, from: Some(task) } => client.retry_workflow_from(&id, &task).await?,
         Command::Signal { id, name, payload } => {
             let payload = raw("JSON", payload)?.map(|payload| payload.0).unwrap_or_default();
             client.signal_workflow(&id, &name, payload).await?

@@ -144,6 +144,7 @@ impl Machine {
         let took = started.elapsed();
         BatchApplied { commands: replies.len(), took }.emit();
         self.replica.usage.applied(batch.0.len(), took);
+        self.replica.failures.note(&effects);
         self.replica.after_apply(effects, next_due);
         Ok(Applied(replies))
     }

@@ -4,6 +4,7 @@ pub mod alone;
 pub mod clock;
 mod digests;
 pub mod effects;
+pub mod failures;
 pub mod group;
 pub mod heartbeat;
 mod leader;

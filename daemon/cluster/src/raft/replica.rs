@@ -17,6 +17,7 @@ use tokio::sync::{Notify, watch};
 use super::clock::StateClock;
 use super::digests::Digests;
 use super::effects::Effects;
+use super::failures::Failures;
 use super::leader::KnownLeader;
 use super::lease::Leadership;
 use super::maintenance::Usage;
@@ -42,6 +43,8 @@ pub struct Replica {
     pub(super) cache: PayloadCache,
     /// The state's clock.
     pub clock: StateClock,
+    /// Attempts that failed lately.
+    pub failures: Failures,
     /// What this node's disk has left.
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(super) known_leader: KnownLeader,
@@ -84,6 +87,7 @@ impl Replica {
             state: State::new(state),
             cache,
             clock: StateClock::default(),
+            failures: Failures::default(),
             disk_space,
             known_leader: KnownLeader::default(),
             leadership: Leadership::default(),

@@ -43,7 +43,7 @@ impl Access {
 
     /// Whether it is made while the cluster is being restored: there is nothing to use yet.
     pub(crate) fn is_made_while_restoring(&self) -> bool {
-        self.any_of == NOBODY || self.action.starts_with("cluster.")
+        self.any_of == NOBODY || self.action.starts_with("cluster.") || self.action == "caller.read"
     }
 
     /// Its path over gRPC.
@@ -55,6 +55,11 @@ impl Access {
     pub(crate) fn is_audited(&self) -> bool {
         self.any_of == ADMIN && !self.action.ends_with(".read") && !self.action.ends_with(".list")
     }
+}
+
+/// The names of all calls that take a role and that this caller may make.
+pub(crate) fn allowed(caller: &Caller) -> impl Iterator<Item = &'static str> {
+    TABLE.iter().filter(|access| access.any_of != NOBODY && access.check(caller).is_ok()).map(|access| access.action)
 }
 
 /// The row of a REST call, by the pattern of its route. `HEAD` is `GET`.
@@ -146,6 +151,7 @@ table! {
 
     "queue.list" READ own, [GET QUEUES], "/bravo.v1.Queues/List";
     "queue.read" LOOK own, [GET QUEUE], "/bravo.v1.Queues/Get";
+    "queue.read_load" READ own, [GET LOAD], -;
     "queue.put" ADMIN all, [PUT QUEUE], "/bravo.v1.Queues/Put";
     "queue.delete" ADMIN all, [DELETE QUEUE], "/bravo.v1.Queues/Delete";
     "queue.pause" ADMIN all, [POST QUEUE_PAUSE], "/bravo.v1.Queues/Pause";
@@ -161,6 +167,7 @@ table! {
     "template.delete" ADMIN all, [DELETE TEMPLATE], "/bravo.v1.Templates/Delete";
 
     "event.follow" READ own, [GET EVENTS], "/bravo.v1.Events/Watch";
+    "event.follow_changes" READ own, [GET CHANGES], -;
 
     "schedule.list" READ own, [GET SCHEDULES], "/bravo.v1.Schedules/List";
     "schedule.read" READ own, [GET SCHEDULE], "/bravo.v1.Schedules/Get";
@@ -168,6 +175,9 @@ table! {
     "schedule.delete" ADMIN own, [DELETE SCHEDULE], "/bravo.v1.Schedules/Delete";
     "schedule.pause" ADMIN own, [POST SCHEDULE_PAUSE], "/bravo.v1.Schedules/Pause";
     "schedule.resume" ADMIN own, [POST SCHEDULE_RESUME], "/bravo.v1.Schedules/Resume";
+    "schedule.list_runs" READ own, [GET SCHEDULE_RUNS], -;
+    "schedule.run" ADMIN own, [POST SCHEDULE_RUNS], -;
+    "schedule.backfill" ADMIN own, [POST SCHEDULE_BACKFILL], -;
 
     "webhook.list" READ own, [GET WEBHOOKS], "/bravo.v1.Webhooks/List";
     "webhook.read" READ own, [GET WEBHOOK], "/bravo.v1.Webhooks/Get";
@@ -186,6 +196,8 @@ table! {
     "workflow.signal" ENQUEUE own, [POST WORKFLOW_SIGNAL], "/bravo.v1.Workflows/Signal";
     "workflow.add_tasks" WORK own, [POST WORKFLOW_TASKS], "/bravo.v1.Workflows/AddTasks";
     "workflow.events" LOOK own, [GET WORKFLOW_EVENTS], "/bravo.v1.Workflows/Events";
+    "workflow.why" LOOK own, [GET WORKFLOW_WHY], -;
+    "workflow.list_approvals" READ own, [GET APPROVALS], -;
 
     "artifact.list" LOOK own, [GET ARTIFACTS], -;
     "artifact.read" LOOK own, [GET ARTIFACT], -;
@@ -212,6 +224,7 @@ table! {
     "scaling.read" READ all, [GET POOL], "/bravo.v1.Scaling/Get";
     "scaling.put" ADMIN all, [PUT POOL], "/bravo.v1.Scaling/Put";
     "scaling.delete" ADMIN all, [DELETE POOL], "/bravo.v1.Scaling/Delete";
+    "scaling.list_decisions" READ all, [GET POOL_DECISIONS], -;
     "scaling.read_history" READ all, [GET POOL_HISTORY], "/bravo.v1.Scaling/GetHistory";
     "scaling.put_history" ADMIN all, [PUT POOL_HISTORY], "/bravo.v1.Scaling/PutHistory";
     "keda.is_active" READ all, [-], "/externalscaler.ExternalScaler/IsActive";
@@ -220,6 +233,7 @@ table! {
     "keda.stream_metric_spec" READ all, [-], "/externalscaler.ExternalScaler/StreamMetricSpec";
     "keda.metrics" READ all, [-], "/externalscaler.ExternalScaler/GetMetrics";
 
+    "caller.read" LOOK own, [GET CALLER], -;
     "key.list" ADMIN own, [GET KEYS], -;
     "key.make" ADMIN own, [POST KEYS], -;
     "key.revoke" ADMIN own, [DELETE KEY], -;

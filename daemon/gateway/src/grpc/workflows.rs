@@ -82,7 +82,7 @@ impl Workflows for Api {
 
     async fn retry(&self, request: Request<proto::WorkflowRequest>) -> Answered {
         let call = call_of(&request)?;
-        unary(&call, workflows::retry(&self.app, &call, id(&request.into_inner().id)?)).await
+        unary(&call, workflows::retry(&self.app, &call, id(&request.into_inner().id)?, None)).await
     }
 
     async fn signal(&self, request: Request<proto::SignalWorkflowRequest>) -> Answered {

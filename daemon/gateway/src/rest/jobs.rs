@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::body::HttpBody;
-use axum::extract::{FromRequest, Request, State};
+use axum::extract::{Request, State};
 use bravo_api::json::{
     self, EnqueueAnswer, EnqueueBody, JobAnswer, JobListAnswer, JobStateAnswer, RetryBody, WhyAnswer,
 };
@@ -102,14 +101,7 @@ pub(super) async fn cancel(State(app): State<Arc<App>>, call: Call, Job(id): Job
     responses((status = 200, description = "Where it stands.", body = JobStateAnswer)),
 )]
 pub(super) async fn retry(State(app): State<Arc<App>>, call: Call, Job(id): Job, request: Request) -> Answered {
-    super::refuse_query(request.uri())?;
-    // Clients give an empty body any type.
-    let from = if request.body().is_end_stream() {
-        None
-    } else {
-        let body = Taken::from_request(request, &app).await?;
-        json::parse::<Option<RetryBody>>(&body.bytes)?.and_then(|body| body.from)
-    };
+    let from = super::optional_body::<RetryBody>(&app, request).await?.and_then(|body| body.from);
     problem::ok(&JobStateAnswer::from(service::jobs::retry(&app, &call, id, from).await?))
 }
 

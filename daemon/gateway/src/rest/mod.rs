@@ -4,6 +4,7 @@ mod artifacts;
 mod audit;
 mod backup;
 mod bulk;
+mod caller;
 mod cluster;
 mod coding;
 mod conditions;
@@ -14,6 +15,7 @@ mod keys;
 mod leases;
 mod lifecycle;
 mod links;
+mod load;
 mod node;
 pub(crate) mod openapi;
 pub(super) mod pack;
@@ -22,9 +24,11 @@ mod queues;
 mod quotas;
 mod runs;
 mod scaling;
+mod schedule_runs;
 mod schedules;
 pub(crate) mod streams;
 mod templates;
+mod waits;
 mod webhooks;
 mod workflows;
 
@@ -40,7 +44,7 @@ use axum::routing::{delete, get, post};
 use bravo_api::json;
 use bravo_model::{Code, Refusal};
 use http::{Method, Uri};
-use serde::de::IgnoredAny;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::app::App;
 use super::auth::{access, noted};
@@ -62,10 +66,10 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::QUEUE_REDRIVE, post(queues::redrive))
         .route(paths::SCHEDULE_PAUSE, post(schedules::pause))
         .route(paths::SCHEDULE_RESUME, post(schedules::resume))
+        .route(paths::SCHEDULE_RUNS, post(schedule_runs::start))
         .route(paths::WORKFLOW_CANCEL, post(workflows::cancel))
         .route(paths::WORKFLOW_PAUSE, post(workflows::pause))
         .route(paths::WORKFLOW_RESUME, post(workflows::resume))
-        .route(paths::WORKFLOW_RETRY, post(workflows::retry))
         .route_layer(from_fn_with_state(app.clone(), says_nothing));
     let timed = bare
         .route(paths::JOBS, post(jobs::enqueue).get(jobs::list))
@@ -92,12 +96,19 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::TEMPLATE, get(templates::read).put(templates::put).delete(templates::delete))
         .route(paths::TEMPLATE_PREVIEW, post(templates::preview))
         .route(paths::EVENTS, get(events::follow))
+        .route(paths::CHANGES, get(load::changes))
+        .route(paths::LOAD, get(load::read))
         .route(paths::SCHEDULES, get(schedules::list))
         .route(paths::SCHEDULE, get(schedules::read).put(schedules::put).delete(schedules::delete))
+        .route(paths::SCHEDULE_RUNS, get(schedule_runs::list))
+        .route(paths::SCHEDULE_BACKFILL, post(schedule_runs::backfill))
         .route(paths::WEBHOOKS, get(webhooks::list))
         .route(paths::WEBHOOK, get(webhooks::read).put(webhooks::put).delete(webhooks::delete))
         .route(paths::WORKFLOWS, post(workflows::start).get(workflows::list))
         .route(paths::WORKFLOW, get(workflows::read))
+        .route(paths::WORKFLOW_RETRY, post(workflows::retry))
+        .route(paths::WORKFLOW_WHY, get(waits::why))
+        .route(paths::APPROVALS, get(waits::approvals))
         .route(paths::WORKFLOW_SIGNAL, post(workflows::signal))
         .route(paths::WORKFLOW_TASKS, post(workflows::add_tasks))
         .route(paths::WORKFLOW_TASK, get(workflows::task))
@@ -113,9 +124,11 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::CLUSTER_TRANSFER, post(cluster::transfer))
         .route(paths::CLUSTER_UPGRADE, get(cluster::upgrading).post(cluster::upgrade))
         .route(paths::CLUSTER_RESUME, post(cluster::resume))
+        .route(paths::POOL_DECISIONS, get(load::decisions))
         .route(paths::POOLS, get(scaling::list))
         .route(paths::POOL_HISTORY, get(scaling::history).put(scaling::put_history))
         .route(paths::POOL, get(scaling::read).put(scaling::put).delete(scaling::delete))
+        .route(paths::CALLER, get(caller::read))
         .route(paths::KEYS, get(keys::list).post(keys::make))
         .route(paths::KEY, delete(keys::revoke))
         .route(paths::QUOTAS, get(quotas::list))
@@ -188,6 +201,16 @@ async fn says_nothing(State(app): State<Arc<App>>, request: Request, next: Next)
         Some(field) => Err(unknown(field).into()),
         None => Ok(next.run(Request::from_parts(parts, Body::empty())).await),
     }
+}
+
+/// The body of a call that needs none and takes no query.
+async fn optional_body<T: DeserializeOwned>(app: &Arc<App>, request: Request) -> Result<Option<T>, Refused> {
+    refuse_query(request.uri())?;
+    // Clients give an empty body any type.
+    if request.body().is_end_stream() {
+        return Ok(None);
+    }
+    Ok(json::parse(&Taken::from_request(request, app).await?.bytes)?)
 }
 
 fn refuse_query(uri: &Uri) -> Result<(), Refusal> {

@@ -4,14 +4,14 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Path, State};
+use axum::extract::{Path, Request, State};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use bravo_api::json::{
     self, AddTasksBody, ListItemsQuery, ListWorkflowsQuery, RawJson, ReadQuery, StartWorkflowBody, TaskAnswer,
     TaskItemListAnswer, WaitQuery, WorkflowAnswer,
 };
-use bravo_api::json::{WorkflowEventAnswer, WorkflowListAnswer, WorkflowStatusAnswer};
+use bravo_api::json::{RetryWorkflowBody, WorkflowEventAnswer, WorkflowListAnswer, WorkflowStatusAnswer};
 use bravo_api::proto;
 use bravo_model::{Code, Name, Refusal};
 use http::header::LOCATION;
@@ -165,17 +165,25 @@ pub(super) async fn resume(State(app): State<Arc<App>>, call: Call, Workflow(id)
     problem::ok(&WorkflowStatusAnswer::from(workflows::pause(&app, &call, id, false).await?))
 }
 
-/// Go on with a failed or cancelled workflow from what did not succeed.
+/// Go on with a failed or cancelled workflow from what did not succeed, or with any that is over from a task.
 #[utoipa::path(
     post,
     path = paths::WORKFLOW_RETRY,
     tag = "workflows",
     operation_id = "retryWorkflow",
     params(("id" = String, Path, description = "The workflow."), ("Idempotency-Key" = Option<String>, Header)),
+    request_body = Option<RetryWorkflowBody>,
     responses((status = 200, description = "How it stands.", body = WorkflowStatusAnswer)),
 )]
-pub(super) async fn retry(State(app): State<Arc<App>>, call: Call, Workflow(id): Workflow) -> Answered {
-    problem::ok(&WorkflowStatusAnswer::from(workflows::retry(&app, &call, id).await?))
+pub(super) async fn retry(
+    State(app): State<Arc<App>>,
+    call: Call,
+    Workflow(id): Workflow,
+    request: Request,
+) -> Answered {
+    let from = super::optional_body::<RetryWorkflowBody>(&app, request).await?.and_then(|body| body.from);
+    let from = from.map(|task| Name::parse("from", &task)).transpose()?;
+    problem::ok(&WorkflowStatusAnswer::from(workflows::retry(&app, &call, id, from).await?))
 }
 
 /// Tell a workflow something; it is kept if no task waits for it yet.

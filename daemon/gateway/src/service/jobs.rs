@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use bravo_api::convert::{self, reads::Freshness};
 use bravo_api::proto;
-use bravo_cluster::protocol::{JobRead, LeasesLeft, Why, queries};
+use bravo_cluster::protocol::{JobRead, LeasesLeft, Why, WorkerSeen, queries};
 use bravo_cluster::{Repeat, homes};
-use bravo_common::ids::{GroupId, partition_group};
+use bravo_common::ids::{GroupId, NodeId, partition_group};
 use bravo_model::run::Retry;
-use bravo_model::{Code, Command, JobId, JobState, Name, Refusal, Reply};
+use bravo_model::{Code, Command, JobId, JobState, Refusal, Reply};
+use tokio::sync::OnceCell;
 
 use super::quotas::{self, Added};
 use super::reads::{Kind, read as read_group, read_shared};
@@ -27,31 +28,51 @@ pub(crate) async fn read(app: &Arc<App>, call: &Call, id: JobId, freshness: Fres
     Ok(proto::Job { failed_attempts, ..convert::jobs::job(id.partition, job, payload, result) })
 }
 
+/// The workers of all nodes, who are asked once for the reasons of many jobs, and not at all for most reasons.
+pub(super) type Workers = OnceCell<Vec<(NodeId, WorkerSeen)>>;
+
 /// The one reason why the job waits.
 pub(crate) async fn why(app: &Arc<App>, call: &Call, id: JobId) -> Result<proto::WhyResponse, Refusal> {
     if call.caller.project.is_some() {
-        read(app, call, id, Freshness::Linearizable).await?;
+        super::runs::record(app, call, id).await?;
     }
-    let query = queries::Why { seq: id.seq };
-    let why = read_group(app, call, group(app, id)?, query, Freshness::Linearizable).await?;
+    reason(app, call, id, Freshness::Linearizable, &Workers::new()).await
+}
+
+/// The same for a job that the caller is known to see.
+pub(super) async fn reason(
+    app: &Arc<App>,
+    call: &Call,
+    id: JobId,
+    freshness: Freshness,
+    workers: &Workers,
+) -> Result<proto::WhyResponse, Refusal> {
+    let why = read_group(app, call, group(app, id)?, queries::Why { seq: id.seq }, freshness).await?;
     let why = why.ok_or_else(|| no_job(id))?;
     match why.reason.as_str() {
-        "deliverable" | "behind" => whose_turn(app, call, id, why).await,
+        "deliverable" | "behind" => whose_turn(app, call, (id, why), freshness, workers).await,
         _ => Ok(proto::WhyResponse { reason: why.reason, detail: why.detail, until_at_ms: why.until }),
     }
 }
 
 /// Nothing in the state holds the job but what is in front of it: what does is known to those who hand out jobs.
-async fn whose_turn(app: &Arc<App>, call: &Call, id: JobId, why: Why) -> Result<proto::WhyResponse, Refusal> {
-    let job = read(app, call, id, Freshness::Linearizable).await?;
+async fn whose_turn(
+    app: &Arc<App>,
+    call: &Call,
+    (id, why): (JobId, Why),
+    freshness: Freshness,
+    workers: &Workers,
+) -> Result<proto::WhyResponse, Refusal> {
+    let found = read_group(app, call, group(app, id)?, queries::JobRecord { seq: id.seq }, freshness).await?;
+    let job = found.ok_or_else(|| no_job(id))?.job;
     let answer = |reason: &str, detail: &str, until_at_ms| {
         Ok(proto::WhyResponse { reason: reason.into(), detail: detail.into(), until_at_ms })
     };
-    let queue = Name::parse("queue", &job.queue)?;
+    let queue = job.queue;
     let home = homes::queue_home(&queue, app.cluster.partitions());
     if home != id.partition && app.cluster.is_limited(&queue) {
         let query = queries::Lendable { queue: queue.clone() };
-        match read_group(app, call, partition_group(home), query, Freshness::Linearizable).await? {
+        match read_group(app, call, partition_group(home), query, freshness).await? {
             LeasesLeft { leases: 0, until: Some(until) } => {
                 return answer("rate_limited", "the queue's rate is used up", Some(until));
             }
@@ -65,7 +86,8 @@ async fn whose_turn(app: &Arc<App>, call: &Call, id: JobId, why: Why) -> Result<
         let detail = "too many jobs of this type of agent failed: for a while none is given out";
         return answer("breaker_open", detail, until);
     }
-    let fits = super::workers::anyone_fits(app, &job.queue, &job.project_id, &job.requirements).await;
+    let workers = workers.get_or_init(|| super::workers::list(app)).await;
+    let fits = super::workers::anyone_fits(workers, queue.as_str(), job.project.as_str(), &job.requirements);
     match (why.reason.as_str(), fits) {
         (_, Some(false)) => {
             let needs: Vec<String> = job.requirements.iter().map(|(label, value)| format!("{label}={value}")).collect();

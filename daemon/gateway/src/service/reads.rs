@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use bravo_api::convert::reads::Freshness;
-use bravo_cluster::protocol::Query;
+use bravo_cluster::protocol::{Query, queries};
+use bravo_cluster::raft::replica::Replica;
 use bravo_common::ids::GroupId;
-use bravo_model::{Refusal, Time};
+use bravo_model::{Code, Refusal, Time};
 
 use crate::app::App;
 use crate::call::Call;
@@ -43,6 +44,32 @@ pub(crate) async fn read_shared<Q: Query>(
     };
     let bounds = (max_ms.unwrap_or(app.limits.max_staleness_ms), call.deadline);
     app.cluster.read_shared(&app.reads, kind, group, query, bounds).await
+}
+
+/// This node's replica, once it is as fresh as asked: for what takes many small reads.
+pub(crate) async fn own_replica<'a>(
+    app: &'a App,
+    call: &Call,
+    group: GroupId,
+    freshness: Freshness,
+) -> Result<&'a Replica, Refusal> {
+    let here = app.cluster.group(group).ok_or_else(|| Refusal::new(Code::NotFound, "there is no such partition"))?;
+    let is_fresh = matches!(freshness, Freshness::Stale { max_ms }
+        if app.cluster.staleness_ms(group) <= max_ms.unwrap_or(app.limits.max_staleness_ms));
+    if !is_fresh {
+        let index = app.cluster.read(group, queries::Applied, call.deadline).await?;
+        let late = |_| Refusal::retry_after(Code::DeadlineExceeded, "this node is behind the leader", 1_000);
+        tokio::time::timeout_at(call.deadline.into(), here.replica.wait_applied(index)).await.map_err(late)?;
+    }
+    Ok(&here.replica)
+}
+
+/// The size of a page that a caller asks for.
+pub(crate) fn page_limit(limit: Option<u32>) -> Result<usize, Refusal> {
+    match limit.unwrap_or(100) {
+        limit @ 1..=1_000 => Ok(limit as usize),
+        _ => Err(Refusal::new(Code::InvalidArgument, "limit: 1 to 1000")),
+    }
 }
 
 /// Lists are stale unless the caller says otherwise.

@@ -145,14 +145,14 @@ pub(crate) fn name_of(text: &str) -> Result<Name, Refusal> {
     Name::parse("schedule", text)
 }
 
-async fn propose(app: &Arc<App>, call: &Call, name: &Name, command: Command) -> Result<Reply, Refusal> {
+pub(super) async fn propose(app: &Arc<App>, call: &Call, name: &Name, command: Command) -> Result<Reply, Refusal> {
     let body = hash(&[&Envelope::plain(command.clone()).encode()]);
     let idempotency = Some(call.remembered("", body));
     let group = partition_group(home(app, name));
     app.cluster.propose(group, &call.envelope(idempotency, command), Repeat::Safe, call.deadline).await
 }
 
-fn home(app: &App, name: &Name) -> u16 {
+pub(super) fn home(app: &App, name: &Name) -> u16 {
     homes::schedule_home(name, app.cluster.partitions())
 }
 
@@ -207,6 +207,6 @@ fn within_workflow(mut rejection: Rejection) -> Rejection {
     Rejection::invalid(rejection.errors)
 }
 
-fn no_schedule(name: &Name) -> Refusal {
+pub(super) fn no_schedule(name: &Name) -> Refusal {
     Refusal::new(Code::NotFound, format!("there is no schedule {name}"))
 }

@@ -15,13 +15,12 @@ pub(crate) async fn list(app: &Arc<App>) -> Vec<(NodeId, WorkerSeen)> {
 }
 
 /// Whether any worker that serves the queue may have jobs of the project that require this; none: nobody serves it.
-pub(crate) async fn anyone_fits(
-    app: &Arc<App>,
+pub(crate) fn anyone_fits(
+    all: &[(NodeId, WorkerSeen)],
     queue: &str,
     project: &str,
     requirements: &BTreeMap<String, String>,
 ) -> Option<bool> {
-    let all = list(app).await;
     let mut serve =
         all.iter().filter(|(_, worker)| worker.queues.iter().any(|served| served.as_str() == queue)).peekable();
     serve.peek()?;

@@ -1,6 +1,8 @@
 //! Workflows: start, look at, switch, signal, add to, follow.
 
+mod approvals;
 mod start;
+mod why;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,8 +29,10 @@ use crate::call::{Call, hash};
 use crate::rate::Charged;
 use crate::{canonical_json, depth};
 
+pub(crate) use approvals::approvals;
 use start::added;
 pub(crate) use start::{charged, metadata, prepare, start};
+pub(crate) use why::why;
 
 /// A workflow with all its tasks, and those of their results that have no more than `results_max` bytes together.
 pub(crate) async fn read(
@@ -120,18 +124,19 @@ pub(crate) async fn pause(app: &Arc<App>, call: &Call, id: WorkflowId, paused: b
     change(app, call, id, Command::PauseWorkflow { seq: id.seq, paused }, Repeat::Safe, None).await
 }
 
-/// Goes on with a failed or cancelled workflow: what is left of it is held against its project's quota.
-pub(crate) async fn retry(app: &Arc<App>, call: &Call, id: WorkflowId) -> Changed {
+/// Goes on with a workflow that is over. What is left of it, and the task that it is to go on from, is held against its
+/// project's quota.
+pub(crate) async fn retry(app: &Arc<App>, call: &Call, id: WorkflowId, from: Option<Name>) -> Changed {
     let workflow = match record(app, call, id).await {
         Ok((workflow, _)) => Some(workflow),
         // The first answer may be kept for longer than the workflow.
         Err(refusal) if refusal.code == Code::NotFound && call.key.is_some() => None,
         Err(refusal) => return Err(refusal),
     };
-    let added = workflow
-        .as_ref()
-        .map(|workflow| (&workflow.project, Added { jobs: u64::from(workflow.open).max(1), bytes: 0 }));
-    change(app, call, id, Command::RetryWorkflow(id.seq), Repeat::Never, added).await
+    let jobs = |workflow: &Workflow| (u64::from(workflow.open) + u64::from(from.is_some())).max(1);
+    let added = workflow.as_ref().map(|workflow| (&workflow.project, Added { jobs: jobs(workflow), bytes: 0 }));
+    let command = from.map_or(Command::RetryWorkflow(id.seq), |task| Command::RetryWorkflowFrom { seq: id.seq, task });
+    change(app, call, id, command, Repeat::Never, added).await
 }
 
 /// Tells a workflow something.

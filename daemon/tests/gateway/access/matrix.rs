@@ -40,6 +40,10 @@ fn needs(operation: &str) -> Needs {
         | "getQuota" | "listWorkflows" | "events" | "getLifecycle" => READ,
         "getJob" | "why" | "getQueue" | "listTemplates" | "getTemplate" | "previewTemplate" | "getWorkflow"
         | "getTask" | "listItems" | "workflowEvents" | "listArtifacts" | "getArtifact" => LOOK,
+        "getLoad" | "changes" | "listScheduleRuns" | "listApprovals" => READ,
+        "getCaller" | "whyWorkflow" => LOOK,
+        "listScalingDecisions" => WHOLE_READ,
+        "runSchedule" | "backfillSchedule" => OWN_ADMIN,
         "putArtifact" => MAKE,
         "putSchedule" | "deleteSchedule" | "pauseSchedule" | "resumeSchedule" | "putWebhook" | "deleteWebhook"
         | "startBulk" | "putLifecycle" | "deleteLifecycle" | "listKeys" | "makeKey" | "revokeKey" => OWN_ADMIN,
@@ -135,6 +139,8 @@ async fn every_rest_call_is_made_by_whoever_may_and_denied_to_everybody_else() {
                 .replace("{queue}", "matrix")
                 .replace("{name}", "matrix")
                 .replace("{agent_type}", "matrix");
+            // This stream has no end, and no place to go on from that could be wrong.
+            let path = if operation == "changes" { format!("{path}?none=1") } else { path };
             for (role, is_bound, key) in &holders {
                 // Nothing that is asked can be done: bodies are no objects, and no stream has such an event.
                 let answer = ask_with(key, method.clone(), &path, &[("last-event-id", "!")], "[]").await;

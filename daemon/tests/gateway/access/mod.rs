@@ -1,5 +1,6 @@
 //! Who may do what.
 
+mod caller;
 mod foreign;
 mod keys;
 mod matrix;

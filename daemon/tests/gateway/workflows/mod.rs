@@ -8,6 +8,7 @@ mod guide;
 mod limited;
 mod run;
 mod start;
+mod waits;
 
 use std::time::{Duration, Instant};
 

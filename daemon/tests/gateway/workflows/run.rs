@@ -78,6 +78,11 @@ async fn items_of_a_list_run_side_by_side_as_many_as_may() {
     assert_eq!(work("each", json!("C")).await, json!({"item": "c", "place": 2}));
     assert_eq!(work("each-sum", json!(3)).await, json!(["A", "B", "C"]));
     until_status(&id, "succeeded").await;
+    let done = get(&path).await.ok();
+    assert_eq!(
+        done["items"].as_array().unwrap().iter().map(|item| &item["result"]).collect::<Vec<_>>(),
+        ["A", "B", "C"]
+    );
 }
 
 #[tokio::test]

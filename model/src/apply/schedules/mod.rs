@@ -1,9 +1,9 @@
-//! Schedules: put, pause, delete. What a tick does is in `ticks`, where the next one comes from in `timetables`.
+//! Schedules: put, pause, delete. What a tick does is in `ticks`, where the next one comes from in `timetables`,
+//! runs that callers ask for in `history`.
 
+mod history;
 mod ticks;
 mod timetables;
-
-use bytes::Bytes;
 
 use super::{Answer, invalid};
 use crate::code::{Code, Refusal};
@@ -133,6 +133,7 @@ impl State<'_> {
         self.txn.delete(&table::by_hash(tag::SCHEDULE, &hash));
         self.txn.delete(&table::by_hash(tag::TICKS_WANTED, &hash));
         self.txn.delete(&table::by_hash(tag::SCHEDULE_TARGET, &hash));
+        self.delete_all(&table::by_hash(tag::SCHEDULE_RUN, &hash));
         let count = self.read::<u64>(&table::key(tag::SCHEDULES, &[])).unwrap_or(0);
         self.put(table::key(tag::SCHEDULES, &[]), &count.saturating_sub(1));
         Ok(Reply::Done)
@@ -145,8 +146,7 @@ impl State<'_> {
 
     /// A schedule belongs to the project of what it starts.
     fn may_touch_schedule(&self, hash: &H16) -> bool {
-        let target: Option<(Target, Bytes)> = self.read(&table::by_hash(tag::SCHEDULE_TARGET, hash));
-        target.is_none_or(|(target, _)| self.may_touch(target.project()))
+        self.target(hash).is_none_or(|target| self.may_touch(target.project()))
     }
 
     fn schedule(&self, hash: &H16) -> Option<ScheduleRow> {

@@ -227,3 +227,18 @@ fn by_the_first_rules_what_never_ticks_is_refused_and_later_it_waits_for_another
         assert_eq!(view::ticks_wanted(&world.rows, None, 9), [], "nobody is asked again and again");
     }
 }
+
+#[test]
+fn a_tick_that_the_schedule_has_not_come_to_is_left_to_it() {
+    let mut world = World::new();
+    world.raise(crate::rules::SCHEDULE_HISTORY);
+    world.ask(Command::PutSchedule(Box::new(every_second(Overlap::Allow))));
+    let (before, after) = (world.at - 1_000, world.at + 1_000);
+    world.at += 2_000;
+    assert_eq!(world.ask(Command::RunSchedule { name: name("s"), tick: Some(after) }), Reply::Done);
+    for repeated in [false, true] {
+        let reply = world.ask(Command::RunSchedule { name: name("s"), tick: Some(before) });
+        assert!(matches!(reply, Reply::ScheduleRun { duplicate, .. } if duplicate == repeated), "{reply:?}");
+    }
+    assert_eq!(view::schedule_runs(&world.rows, &name("s"), u64::MAX, 9).len(), 1);
+}

@@ -7,12 +7,13 @@ use serde::de::IgnoredAny;
 
 use super::{LOOK_MS, ON_TIME_MS, Source};
 use crate::Time;
+use crate::code::Refusal;
 use crate::command::NewJob;
 use crate::finish::with_members;
 use crate::id::Name;
 use crate::limits;
 use crate::schedule::cron::Ticks;
-use crate::schedule::{Overlap, Run, Schedule, ScheduleRow, Target};
+use crate::schedule::{Cause, Overlap, Run, Schedule, ScheduleRow, Started, Target};
 use crate::state::State;
 use crate::table::{self, H16, tag};
 use crate::workflow::NewWorkflow;
@@ -75,29 +76,42 @@ impl State<'_> {
         }
     }
 
-    /// Starts what the schedule starts, unless it is a job that its queue would not take from anybody.
+    /// Starts the run of a tick, unless it is a job that its queue would not take from anybody.
     fn run_schedule(&mut self, schedule: &mut Schedule, hash: &H16, at: Time) {
-        let Some((target, _)) = self.read::<(Target, Bytes)>(&table::by_hash(tag::SCHEDULE_TARGET, hash)) else {
-            return;
-        };
-        if let Target::Job(job) = &target
-            && self.known(&job.queue).is_some_and(|queue| self.check_room(queue, 1).is_err())
-        {
+        let Some(target) = self.target(hash) else { return };
+        if self.check_target(&target).is_err() {
             schedule.skipped = schedule.skipped.saturating_add(1);
             return;
         }
-        schedule.last_run = match target {
-            Target::Job(job) => {
-                let metadata = told_of_tick(&job.metadata, &schedule.name, at);
-                Some(Run::Job(self.take_in(NewJob { metadata, ..*job }).seq))
-            }
-            Target::Workflow(new) => self.open_workflow(NewWorkflow { ..*new }, None).ok().map(Run::Workflow),
-        };
+        schedule.last_run = self.start_target(&schedule.name, target, at).ok();
         schedule.last = Some(at);
         schedule.runs = schedule.runs.saturating_add(1);
+        if let Some(run) = schedule.last_run {
+            self.remember_run(hash, schedule.runs, &Started { run, cause: Cause::Tick, tick: at, at: self.now() });
+        }
     }
 
-    fn is_active(&self, run: Option<Run>) -> bool {
+    pub(super) fn target(&self, hash: &H16) -> Option<Target> {
+        self.read::<(Target, Bytes)>(&table::by_hash(tag::SCHEDULE_TARGET, hash)).map(|(target, _)| target)
+    }
+
+    /// Refuses a job whose queue is full or draining.
+    pub(super) fn check_target(&mut self, target: &Target) -> Result<(), Refusal> {
+        let Target::Job(job) = target else { return Ok(()) };
+        self.known(&job.queue).map_or(Ok(()), |queue| self.check_room(queue, 1))
+    }
+
+    pub(super) fn start_target(&mut self, schedule: &Name, target: Target, tick: Time) -> Result<Run, Refusal> {
+        match target {
+            Target::Job(job) => {
+                let metadata = told_of_tick(&job.metadata, schedule, tick);
+                Ok(Run::Job(self.take_in(NewJob { metadata, ..*job }).seq))
+            }
+            Target::Workflow(new) => self.open_workflow(NewWorkflow { ..*new }, None).map(Run::Workflow),
+        }
+    }
+
+    pub(super) fn is_active(&self, run: Option<Run>) -> bool {
         match run {
             Some(Run::Job(seq)) => self.job(seq).is_some_and(|job| !job.state.is_final()),
             Some(Run::Workflow(seq)) => self.workflow(seq).is_some_and(|workflow| !workflow.status.is_final()),

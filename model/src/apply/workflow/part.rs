@@ -28,7 +28,7 @@ impl State<'_> {
         input: Bytes,
     ) -> Result<Option<u64>, String> {
         if let Some(child) = task.child
-            && self.go_on(child)
+            && self.go_on(child, None)
         {
             return Ok(Some(child));
         }

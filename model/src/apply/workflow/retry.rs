@@ -1,9 +1,10 @@
-//! Retry: a failed or cancelled workflow goes on from what did not succeed.
+//! Retry: a failed or cancelled workflow goes on from what did not succeed, and any that is over from a task that is named.
 
 use super::Step;
 use super::control::{has_room, is_already};
 use crate::apply::Answer;
 use crate::code::{Code, Refusal};
+use crate::id::Name;
 use crate::job::{Job, JobState};
 use crate::reply::Reply;
 use crate::rules;
@@ -12,13 +13,13 @@ use crate::table::{self, tag};
 use crate::workflow::{EventKind, Items, Phase, Status, Task, TaskRef, TaskState, Workflow};
 
 impl State<'_> {
-    pub(in crate::apply) fn retry_workflow(&mut self, seq: u64) -> Answer {
+    pub(in crate::apply) fn retry_workflow(&mut self, seq: u64, from: Option<&Name>) -> Answer {
         let workflow = self.workflow_asked(seq)?;
         if workflow.keep_until.is_some_and(|until| until <= self.now()) {
             // Some of its rows may be gone already.
             return Err(Refusal::new(Code::NotFound, "the workflow is being removed"));
         }
-        if !matches!(workflow.status, Status::Failed | Status::Cancelled) {
+        if !may_go_on(&workflow, from.is_some()) {
             return Err(is_already(&workflow));
         }
         if let Some(parent) = workflow.parent {
@@ -31,7 +32,9 @@ impl State<'_> {
             let detail = "workers still hold jobs of it and were asked to stop";
             return Err(Refusal::retry_after(Code::Conflict, detail, 1_000));
         }
-        self.go_on(seq);
+        let no_task = |task: &Name| Refusal::new(Code::InvalidArgument, format!("from: there is no task {task}"));
+        let from = from.map(|task| self.task_named(seq, task.as_str()).ok_or_else(|| no_task(task))).transpose()?;
+        self.go_on(seq, from);
         Ok(Reply::Workflow { seq, status: Status::Running })
     }
 
@@ -47,12 +50,13 @@ impl State<'_> {
         workflow.running > 0 || tasks().iter().filter_map(table::task_of).any(still_runs)
     }
 
-    /// Puts back what did not succeed, and begins it; false if the workflow cannot go on.
-    pub(super) fn go_on(&mut self, seq: u64) -> bool {
+    /// Puts back what did not succeed, and the task at a place whatever became of it, and begins these; false if the workflow
+    /// cannot go on.
+    pub(super) fn go_on(&mut self, seq: u64, from: Option<u32>) -> bool {
         // A part of a workflow was packed again if its turn did not come in the command that put back the whole.
         self.unpack(seq);
         let Some(mut workflow) = self.workflow(seq) else { return false };
-        if !matches!(workflow.status, Status::Failed | Status::Cancelled) {
+        if !may_go_on(&workflow, from.is_some()) {
             return false;
         }
         let now = self.now();
@@ -67,14 +71,14 @@ impl State<'_> {
             self.mark(table::due_workflow(deadline, seq));
         }
         let mut tasks: Vec<Task> = (0..workflow.tasks).map(|task| self.task(TaskRef::whole(seq, task))).collect();
-        let passed = self.stands(seq, &tasks);
+        let passed = self.stands(seq, &tasks, from);
         for (place, task) in (0..).zip(&mut tasks).filter(|(place, _)| !passed[*place as usize]) {
             let at = TaskRef::whole(seq, place);
             let on = self.spec(at).map(|spec| spec.depends_on).unwrap_or_default();
             let places = on.iter().filter_map(|id| self.task_named(seq, id.as_str()));
             let missing = places.filter(|on| passed.get(*on as usize) == Some(&false)).count() as u32;
             // What it began from was undone and is made anew, and so is all that it made of that.
-            let anew = missing > 0 || task.state == TaskState::Compensated;
+            let anew = missing > 0 || task.state == TaskState::Compensated || from == Some(place);
             if anew && let Some(items) = task.items {
                 workflow.parts = workflow.parts.saturating_sub(items.total);
             }
@@ -110,9 +114,11 @@ impl State<'_> {
         true
     }
 
-    /// Which tasks stand as they are: those that passed, unless they rest on one that did not, since it was undone.
-    fn stands(&self, seq: u64, tasks: &[Task]) -> Vec<bool> {
-        let mut stands: Vec<bool> = tasks.iter().map(|task| task.state.is_passed()).collect();
+    /// Which tasks stand as they are: those that passed, unless they rest on one that did not, since it was undone or is
+    /// to be done anew.
+    fn stands(&self, seq: u64, tasks: &[Task], from: Option<u32>) -> Vec<bool> {
+        let passed = |(place, task): (u32, &Task)| task.state.is_passed() && from != Some(place);
+        let mut stands: Vec<bool> = (0..).zip(tasks).map(passed).collect();
         let mut again: Vec<u32> = (0..).zip(&stands).filter(|(_, stands)| !**stands).map(|(place, _)| place).collect();
         while let Some(place) = again.pop() {
             for edge in self.keys_under(&table::of_workflow(tag::EDGE, seq, &[place]), usize::MAX) {
@@ -183,4 +189,9 @@ impl State<'_> {
         let job = task.job.filter(|_| self.rules >= rules::KEPT_PROGRESS);
         Task { child: task.child, job, ..Task::default() }
     }
+}
+
+/// A workflow that succeeded has nothing left to do unless a task is named.
+fn may_go_on(workflow: &Workflow, is_from_a_task: bool) -> bool {
+    workflow.status.is_final() && (is_from_a_task || workflow.status != Status::Succeeded)
 }
