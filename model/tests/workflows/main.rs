@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bravo_model::command::{Ack, Command, Entry, Lease, Nack};
 use bravo_model::reply::LeasedJob;
+use bravo_model::rules::Rules;
 use bravo_model::workflow::{Action, Compensate, NewTask, NewWorkflow, Plan as NewPlan, Workers};
 use bravo_model::{Envelope, Key, Name, Payload, Reply, Value, apply, invariant, view};
 use bytes::Bytes;
@@ -107,8 +108,15 @@ impl Trial {
         let reference = Reference::new(plans.clone(), now);
         let (rows, said) = (BTreeMap::new(), vec![format!("{plans:?}")]);
         let mut trial = Self { seed, rows, now, reference, held: BTreeMap::new(), said };
+        if trial.has_newest_rules() {
+            trial.ask(Command::Raise(Rules::newest()));
+        }
         trial.ask(Command::StartWorkflow(Box::new(asked(&plans))));
         trial
+    }
+
+    fn has_newest_rules(&self) -> bool {
+        self.seed % 4 < 2
     }
 
     fn ask(&mut self, command: Command) -> Reply {
@@ -152,8 +160,14 @@ impl Trial {
                 self.reference.cancel();
             }
             _ => {
-                let can = self.reference.retry();
-                let reply = self.ask(Command::RetryWorkflow(1));
+                let tasks = self.reference.plans.len() as u64;
+                let from = (self.has_newest_rules() && dice.chance(60)).then(|| dice.below(tasks) as usize);
+                self.said.push(format!("from {from:?}"));
+                let can = self.reference.retry(from);
+                let reply = self.ask(match from {
+                    Some(task) => Command::RetryWorkflowFrom { seq: 1, task: name(&format!("t{task}")) },
+                    None => Command::RetryWorkflow(1),
+                });
                 assert_eq!(!matches!(reply, Reply::Refused(_)), can, "seed {}: {reply:?}", self.seed);
             }
         }

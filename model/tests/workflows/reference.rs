@@ -291,19 +291,21 @@ impl Reference {
     }
 
     /// False: it cannot be.
-    pub(crate) fn retry(&mut self) -> bool {
-        if !matches!(self.whole, Whole::Failed | Whole::Cancelled) || !self.leased.is_empty() {
+    pub(crate) fn retry(&mut self, from: Option<usize>) -> bool {
+        if !self.is_over() || self.whole == Whole::Succeeded && from.is_none() || !self.leased.is_empty() {
             return false;
         }
         self.whole = Whole::Running;
         let mut stands: Vec<bool> = self.at.iter().map(|at| matches!(at, At::Done | At::Skipped)).collect();
+        from.into_iter().for_each(|task| stands[task] = false);
         // What rests on something that was undone is done again with it.
         while let Some(task) = (0..stands.len()).find(|task| stands[*task] && self.lacks_a_need(*task, &stands)) {
             stands[task] = false;
         }
         self.undoable.extend(std::mem::take(&mut self.stuck).into_iter().rev());
         for task in 0..self.at.len() {
-            if self.at[task] == At::Undone || !stands[task] && self.lacks_a_need(task, &stands) {
+            let is_anew = self.at[task] == At::Undone || from == Some(task);
+            if is_anew || !stands[task] && self.lacks_a_need(task, &stands) {
                 self.done.retain(|(of, _)| *of != task);
             }
             if !stands[task] {
