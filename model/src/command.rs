@@ -303,6 +303,8 @@ pub enum Command {
         /// The task.
         task: Name,
     },
+    /// Rules 5, meta: announces, withdraws or scores events that scaling expects.
+    ScalingEvents(crate::scaling_event::Change),
 }
 
 /// Leases of a queue whose limits hold at its home, for jobs that are in another partition.
@@ -637,6 +639,7 @@ mod tests {
             (66, Command::RetryFrom(run::Retry { seq: 0, from: String::new() })),
             (68, Command::SetLinkSecret(run::LinkSecret([0; 32]))),
             (72, Command::ChangeEach(bulk::Action::Cancel, Vec::new())),
+            (75, Command::ScalingEvents(crate::scaling_event::Change::Score(Vec::new()))),
         ];
         for (number, command) in numbered {
             let bytes = Envelope::plain(command.clone()).encode();

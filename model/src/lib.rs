@@ -48,6 +48,7 @@ pub mod row;
 pub mod rules;
 pub mod run;
 pub mod scaling;
+pub mod scaling_event;
 pub mod schedule;
 mod state;
 pub mod table;

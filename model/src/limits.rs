@@ -266,6 +266,16 @@ pub const SCALING_BLOCK_MS_MAX: u32 = 3_600_000;
 pub const SCALING_BLOCK_PERCENT_MAX: u32 = 10_000;
 /// Milliseconds that a job may take in a history that is put.
 pub const SCALING_SERVICE_MS_MAX: u64 = 1_000_000_000;
+/// Events that are announced to scaling, with those that are over.
+pub const SCALING_EVENTS_MAX: usize = 1_000;
+/// The most jobs that an event may be said to bring, in percent of the usual ones.
+pub const SCALING_EVENT_PERCENT_MAX: u32 = 10_000;
+/// The longest event: a week.
+pub const SCALING_EVENT_MS_MAX: u64 = 7 * 86_400_000;
+/// How far ahead an event may begin: a year.
+pub const SCALING_EVENT_AHEAD_MS_MAX: u64 = 366 * 86_400_000;
+/// How long an event is kept after its end, with its score.
+pub const SCALING_EVENT_KEPT_MS: u64 = 30 * 86_400_000;
 
 /// Uses of keys that one command tells.
 pub const KEY_USES_MAX: usize = 1_000;

@@ -48,6 +48,8 @@ pub const RUNS: u32 = 4;
 pub const ATTRIBUTES: u32 = 5;
 /// From these rules on a schedule remembers the runs that it started.
 pub(crate) const SCHEDULE_HISTORY: u32 = 5;
+/// From these rules on events may be announced to scaling.
+pub const SCALING_EVENTS: u32 = 5;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;
@@ -56,7 +58,7 @@ const SET_TIMETABLES: u32 = 61;
 /// The last command of rules 4.
 const SET_LINK_SECRET: u32 = 68;
 /// The last command of rules 5.
-const LAST_OF_RULES_5: u32 = 74;
+const LAST_OF_RULES_5: u32 = 75;
 
 /// The rules of one group, as they are kept there; none: the first ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,6 +11,7 @@ pub mod queues;
 pub mod reads;
 pub mod runs;
 pub mod scaling;
+pub mod scaling_events;
 pub mod schedules;
 pub mod search;
 pub mod streams;

@@ -25,6 +25,7 @@ mod quotas;
 mod raw;
 mod runs;
 mod scaling;
+mod scaling_events;
 mod schedule_runs;
 mod schedules;
 mod search;
@@ -74,6 +75,7 @@ pub use scaling::{
     BehaviourBody, BlockBody, ForecastAnswer, ForecastPointAnswer, ObjectiveBody, ScalingAnswer, ScalingBody,
     ScalingHistoryAnswer, ScalingHistoryBody, ScalingListAnswer,
 };
+pub use scaling_events::{ScalingEventAnswer, ScalingEventBody, ScalingEventListAnswer, ScalingEventScoreAnswer};
 pub use schedule_runs::{BackfillAnswer, BackfillBody, ScheduleRunAnswer, ScheduleRunListAnswer, ScheduleRunsQuery};
 pub use schedules::{ListSchedulesQuery, ScheduleAnswer, ScheduleBody, ScheduleListAnswer, target_text};
 pub use search::{BulkBody, BulkProgress, ListOrder};

@@ -5,7 +5,7 @@ use utoipa::ToSchema;
 
 use crate::{Timestamp, proto};
 
-use super::Put;
+use super::{Put, ScalingEventAnswer};
 
 /// What is to be kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -78,7 +78,8 @@ pub struct ScalingBody {
 }
 
 impl Put for ScalingBody {
-    const TOLD: &'static [&'static str] = &["agent_type", "at", "current", "forecast", "is_set", "recommended", "why"];
+    const TOLD: &'static [&'static str] =
+        &["agent_type", "at", "current", "events", "forecast", "is_set", "recommended", "why"];
 }
 
 impl ScalingBody {
@@ -125,6 +126,9 @@ pub struct ScalingAnswer {
     pub why: String,
     /// What is expected.
     pub forecast: ForecastAnswer,
+    /// Events that are announced or running, by their beginning.
+    #[serde(default)]
+    pub events: Vec<ScalingEventAnswer>,
     /// Of when that is.
     pub at: Timestamp,
 }
@@ -155,6 +159,8 @@ pub struct ForecastPointAnswer {
     pub memory: f64,
     /// Workflows that will have a task with them; of `bravod`, all that will run.
     pub workflows: f64,
+    /// How many times the usual jobs are announced for that moment; null outside of events.
+    pub factor: Option<f64>,
 }
 
 impl From<proto::ScalingState> for ScalingAnswer {
@@ -168,6 +174,7 @@ impl From<proto::ScalingState> for ScalingAnswer {
             cpu: point.cpu,
             memory: point.memory,
             workflows: point.workflows,
+            factor: point.factor,
         };
         Self {
             agent_type: policy.agent_type,
@@ -185,6 +192,7 @@ impl From<proto::ScalingState> for ScalingAnswer {
                 horizon_ms: state.horizon_ms,
                 points: state.points.into_iter().map(point).collect(),
             },
+            events: state.events.into_iter().map(ScalingEventAnswer::from).collect(),
             at: Timestamp(state.at_ms),
         }
     }

@@ -150,6 +150,9 @@ fn look(replica: &Replica, query: &AnyQuery) -> Option<AnyAnswer> {
             AnyAnswer::Audit(AuditPage { entries, next })
         }
         AnyQuery::Scalings(_) => AnyAnswer::Scalings(view::scalings(state)),
+        AnyQuery::ScalingEvents(queries::ScalingEvents { agent_type }) => {
+            AnyAnswer::ScalingEvents(view::scaling_events(state, agent_type.as_ref()))
+        }
         AnyQuery::Known(queries::Known { slot_ms, slots }) => {
             AnyAnswer::Known(Box::new(view::known(state, now, (*slot_ms, *slots), KNOWN_LOOKS)))
         }

@@ -25,6 +25,7 @@ mod recover;
 mod rest;
 mod runs;
 mod scaling;
+mod scaling_events;
 mod schedule_runs;
 mod schedules;
 mod search;

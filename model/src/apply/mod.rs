@@ -26,6 +26,7 @@ mod restore;
 mod retry;
 mod run;
 mod scaling;
+mod scaling_events;
 mod schedules;
 mod templates;
 mod tick;
@@ -161,6 +162,7 @@ impl State<'_> {
             Command::PutScaling(policy) => self.put_scaling(&policy),
             Command::DeleteScaling(agent_type) => self.delete_scaling(&agent_type),
             Command::SaveScaling { agent_type, bytes } => self.save_scaling(agent_type, bytes),
+            Command::ScalingEvents(change) => self.change_scaling_events(change),
             Command::Restore(step) => self.restore(step, effects),
             Command::Begin(number) => Ok(Reply::Version(number)),
             Command::Withdraw { idempotency, undo } => Ok(self.withdraw(&idempotency, undo)),

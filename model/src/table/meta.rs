@@ -34,6 +34,16 @@ pub(crate) fn scaling(tag: u8, agent_type: &Name) -> Key {
     by_hash(tag, &h16(&[agent_type.as_str()]))
 }
 
+/// The prefix of SCALING_EVENT for one type of agents.
+pub(crate) fn scaling_events(agent_type: &Name) -> Key {
+    key(tag::SCALING_EVENT, &[&h16(&[agent_type.as_str()])[..14]])
+}
+
+/// SCALING_EVENT.
+pub(crate) fn scaling_event(agent_type: &Name, name: &Name) -> Key {
+    key(tag::SCALING_EVENT, &[&h16(&[agent_type.as_str()])[..14], &h16(&[agent_type.as_str(), name.as_str()])])
+}
+
 /// The prefix of WEBHOOK, SUBSCRIPTION and DELIVERIES for one project.
 pub(crate) fn webhooks(tag: u8, project: &Name) -> Key {
     key(tag, &[&h16(&[project.as_str()])[..14]])

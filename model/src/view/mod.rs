@@ -12,7 +12,7 @@
 //!                shard_refs, stays
 //!   the clock    now, next_due
 //!   meta group   audit, cluster_number, definition, definitions, key, keys, nodes, quota, quotas, scalings,
-//!                scaling_memories, scaling_memory, template, templates, webhook, webhooks
+//!                scaling_events, scaling_memories, scaling_memory, template, templates, webhook, webhooks
 //!   partitions   known, subscriptions, usage
 //!   all of it    digest, is_paused, is_restoring
 //! ```
@@ -47,7 +47,7 @@ pub use queue::{
     load, loans, offer, queue, queues, ready_by_priority, urgency,
 };
 pub use run::{OpenQuestion, journal, link_secret, question, questions, run, waits};
-pub use scaling::{scaling_memories, scaling_memory, scalings};
+pub use scaling::{scaling_events, scaling_memories, scaling_memory, scalings};
 pub use schedule::{TicksWanted, schedule, schedule_runs, schedules, ticks_outdated, ticks_wanted};
 pub use search::{Order, Paging, search_jobs, search_workflows};
 pub use template::{template, template_changes, templates};

@@ -1,8 +1,9 @@
-//! Scaling policies and memories (meta group).
+//! Scaling policies, memories and events (meta group).
 
 use crate::id::Name;
 use crate::row;
 use crate::scaling::{ScalingMemory, ScalingPolicy};
+use crate::scaling_event::ScalingEvent;
 use crate::table::{self, tag};
 use crate::txn::Read;
 
@@ -31,5 +32,17 @@ pub fn scaling_memories(rows: &impl Read) -> Vec<Name> {
         found.extend(row::parse::<ScalingMemory>(rows, key, value).map(|memory| memory.agent_type));
         true
     });
+    found
+}
+
+/// The events that were announced for one type or for all, by their beginning.
+pub fn scaling_events(rows: &(impl Read + ?Sized), agent_type: Option<&Name>) -> Vec<ScalingEvent> {
+    let prefix = agent_type.map_or_else(|| table::key(tag::SCALING_EVENT, &[]), table::scaling_events);
+    let mut found: Vec<ScalingEvent> = Vec::new();
+    row::walk(rows, &prefix, &prefix, &mut |key, value| {
+        found.extend(row::parse::<ScalingEvent>(rows, key, value));
+        true
+    });
+    found.sort_by_cached_key(|ScalingEvent { announced: of, .. }| (of.from, of.agent_type.clone(), of.name.clone()));
     found
 }

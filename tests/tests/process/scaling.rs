@@ -1,4 +1,4 @@
-//! Pools of real agents that follow their recommendations: grown before the work comes, because it is known or because it
+//! Pools of real agents that follow their recommendations: grown before the work comes, because it is known, announced or
 //! came so before, and drained when it is done. What is remembered is replayed by the command line.
 
 use std::collections::BTreeSet;
@@ -221,6 +221,62 @@ async fn a_pool_grows_before_work_that_came_so_before_and_is_drained_after_it() 
     let ended = get(&procs, &done).await;
     let again: Vec<_> = ended["jobs"].as_array().unwrap().iter().filter(|job| job["attempt"] != 1).collect();
     assert!(again.is_empty(), "ended under way: {again:?}");
+    stop(procs, &queue).await;
+}
+
+/// Seconds until an announced event begins, and until it ends.
+const EVENT_S: (u64, u64) = (45, 65);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_announced_event_finds_its_agents_ready_under_another_leader_and_is_scored() {
+    let queue = format!("announced-{}", std::process::id());
+    let _agents = Agents(queue.clone());
+    let procs = Procs::start(Options { config: config(&queue), ..Options::default() }).await.unwrap();
+    let (node, path) = (procs.nodes[0].public, format!("/api/v1/scaling/{queue}"));
+    let body = json!({ "min": 1, "max": 9, "mode": "act", "objective": { "start_delay_p95_ms": 5_000 } });
+    let put = procs.rest.insist(&[node], Method::PUT, &path, Some(&body)).await.unwrap();
+    assert!(put.is_ok(), "{:?}", put.body);
+    within(Duration::from_secs(60), "the smallest pool is there", || async { workers(&procs).await.len() == 1 }).await;
+    // Half an agent's worth is usual: a job of two seconds every four.
+    let arrivals: Vec<u32> = (0..QUIET).map(|tick| u32::from(tick % 4 == 0)).collect();
+    let usual = json!({ "tick_ms": 1_000, "arrivals": arrivals, "service_ms": 2_000, "boot_ms": 20_000 });
+    let put = procs.rest.insist(&[node], Method::PUT, &format!("{path}/history"), Some(&usual)).await.unwrap();
+    assert!(put.is_ok(), "{:?}", put.body);
+
+    let (from, until) = (format!("{}s", EVENT_S.0), format!("{}s", EVENT_S.1));
+    let expect = ["scaling", "expect", &queue, "--from", &from, "--until", &until, "--factor", "16", "--name", "sale"];
+    let begins = Instant::now() + Duration::from_secs(EVENT_S.0);
+    let announced = bravo(&procs, &expect).await;
+    assert!(announced.status.success(), "{announced:?}");
+    assert!(workers(&procs).await.len() <= FEW, "it is too early for more");
+    move_meta(&procs).await;
+    within(begins - Instant::now(), "the pool has grown before the event", || async {
+        let (pool, there) = (get(&procs, &path).await, workers(&procs).await.len());
+        eprintln!("{:?} before: {there} of {} agents: {}", begins - Instant::now(), pool["recommended"], pool["why"]);
+        there >= GROWN && pool["why"].as_str().is_some_and(|why| why.contains("\"sale\" begins in"))
+    })
+    .await;
+    let list = format!("/api/v1/jobs?queue={queue}&consistency=linearizable");
+    assert_eq!(get(&procs, &list).await["jobs"], json!([]), "no job was ever there");
+
+    tokio::time::sleep_until((begins + Duration::from_secs(2)).into()).await;
+    let jobs = json!({ "jobs": (0..JOBS).map(|n| json!({ "queue": queue, "delay_ms": n * 200 })).collect::<Vec<_>>() });
+    assert!(procs.rest.insist(&[node], Method::POST, "/api/v1/jobs", Some(&jobs)).await.unwrap().is_ok());
+    let events = format!("{path}/events");
+    let is_over = || async { get(&procs, &events).await["events"][0]["state"] == "over" };
+    within(Duration::from_secs(90), "the event is scored", is_over).await;
+    move_meta(&procs).await;
+    let listed = bravo(&procs, &["scaling", "events", "--output", "json"]).await;
+    let score = &serde_json::from_slice::<Value>(&listed.stdout).unwrap()["events"][0]["score"];
+    eprintln!("{score}");
+    assert!(score["agents_at_start"].as_u64() >= Some(GROWN as u64), "{score}");
+    assert!(score["jobs"].as_u64().is_some_and(|jobs| (JOBS / 2..=JOBS).contains(&(jobs as usize))), "{score}");
+    // Five jobs were usual in that time, and fewer are after the quiet since the history was put.
+    assert!(score["usual_jobs"].as_f64().is_some_and(|usual| (1.0..=5.5).contains(&usual)), "{score}");
+    assert!(score["factor"].as_f64() > Some(5.0), "{score}");
+    within(Duration::from_secs(240), "the pool is small again", || async { processes(&queue).len() <= FEW }).await;
+    assert!(bravo(&procs, &["scaling", "withdraw", &queue, "sale"]).await.status.success());
+    assert_eq!(get(&procs, &events).await["events"], json!([]));
     stop(procs, &queue).await;
 }
 

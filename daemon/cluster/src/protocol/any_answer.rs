@@ -99,4 +99,6 @@ pub enum AnyAnswer {
     WorkflowsFound(super::WorkflowsFound),
     /// Whose bulk action a job is, and when it was asked for; none if it is no such job.
     Mandate(Option<(bravo_model::bulk::Mandate, bravo_model::Time)>),
+    /// Events that were announced to scaling.
+    ScalingEvents(Vec<bravo_model::scaling_event::ScalingEvent>),
 }

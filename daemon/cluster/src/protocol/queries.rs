@@ -108,6 +108,7 @@ queries! {
     SearchJobs => Jobs(JobsPage),
     SearchWorkflows => WorkflowsFound(super::WorkflowsFound),
     Mandate => Mandate(Option<(bravo_model::bulk::Mandate, Time)>),
+    ScalingEvents => ScalingEvents(Vec<bravo_model::scaling_event::ScalingEvent>),
 }
 
 /// Schedules come with their timetables, or without from groups that go by the first rules.
@@ -451,6 +452,13 @@ pub struct Audit {
 /// Meta: all scaling policies.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Scalings;
+
+/// Meta: the events that were announced to scaling.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ScalingEvents {
+    /// Of one type of agents, or of all.
+    pub agent_type: Option<Name>,
+}
 
 /// What is known of the work that becomes ready in the next slots of time.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -43,6 +43,7 @@ pub(crate) fn of_rules(rules: u32) -> u32 {
 fn is_new(query: &AnyQuery) -> bool {
     matches!(query, AnyQuery::Journal(_) | AnyQuery::Questions(_) | AnyQuery::Question(_) | AnyQuery::LinkSecret(_))
         || matches!(query, AnyQuery::SearchJobs(_) | AnyQuery::SearchWorkflows(_) | AnyQuery::Mandate(_))
+        || matches!(query, AnyQuery::ScalingEvents(_))
 }
 
 /// The first version that has a request.

@@ -227,6 +227,10 @@ table! {
     "scaling.list_decisions" READ all, [GET POOL_DECISIONS], -;
     "scaling.read_history" READ all, [GET POOL_HISTORY], "/bravo.v1.Scaling/GetHistory";
     "scaling.put_history" ADMIN all, [PUT POOL_HISTORY], "/bravo.v1.Scaling/PutHistory";
+    "scaling.list_events" READ all, [GET SCALING_EVENTS], "/bravo.v1.Scaling/ListEvents";
+    "scaling.read_events" READ all, [GET POOL_EVENTS], -;
+    "scaling.put_event" ADMIN all, [PUT POOL_EVENT], "/bravo.v1.Scaling/PutEvent";
+    "scaling.delete_event" ADMIN all, [DELETE POOL_EVENT], "/bravo.v1.Scaling/DeleteEvent";
     "keda.is_active" READ all, [-], "/externalscaler.ExternalScaler/IsActive";
     "keda.stream_is_active" READ all, [-], "/externalscaler.ExternalScaler/StreamIsActive";
     "keda.metric_spec" READ all, [-], "/externalscaler.ExternalScaler/GetMetricSpec";

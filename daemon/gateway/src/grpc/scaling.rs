@@ -3,10 +3,11 @@
 use bravo_api::convert::scaling::agent_type;
 use bravo_api::problem::status_of;
 use bravo_api::proto::{self, scaling_server::Scaling};
+use bravo_model::Name;
 use tonic::{Request, Response, Status};
 
 use super::{Api, call_of, unary};
-use crate::service::scaling;
+use crate::service::{scaling, scaling_events};
 
 #[tonic::async_trait]
 impl Scaling for Api {
@@ -59,6 +60,38 @@ impl Scaling for Api {
         unary(&call, async {
             scaling::put_history(&self.app, &call, request.into_inner()).await?;
             Ok(proto::PutScalingHistoryResponse {})
+        })
+        .await
+    }
+
+    async fn put_event(
+        &self,
+        request: Request<proto::PutScalingEventRequest>,
+    ) -> Result<Response<proto::ScalingEvent>, Status> {
+        let call = call_of(&request)?;
+        unary(&call, scaling_events::put(&self.app, &call, request.into_inner())).await
+    }
+
+    async fn list_events(
+        &self,
+        request: Request<proto::ListScalingEventsRequest>,
+    ) -> Result<Response<proto::ListScalingEventsResponse>, Status> {
+        let call = call_of(&request)?;
+        let asked = request.into_inner().agent_type;
+        let name = (!asked.is_empty()).then(|| agent_type(&asked)).transpose().map_err(status_of)?;
+        unary(&call, scaling_events::list(&self.app, &call, name.as_ref())).await
+    }
+
+    async fn delete_event(
+        &self,
+        request: Request<proto::DeleteScalingEventRequest>,
+    ) -> Result<Response<proto::DeleteScalingEventResponse>, Status> {
+        let call = call_of(&request)?;
+        let asked = request.into_inner();
+        unary(&call, async {
+            let (of, name) = (agent_type(&asked.agent_type)?, Name::parse("name", &asked.name)?);
+            scaling_events::delete(&self.app, &call, of, name).await?;
+            Ok(proto::DeleteScalingEventResponse {})
         })
         .await
     }

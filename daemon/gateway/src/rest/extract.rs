@@ -87,6 +87,22 @@ impl<S: Send + Sync> FromRequestParts<S> for Artifact {
     }
 }
 
+/// The type of agents and its event in the path.
+pub(crate) struct PoolEvent {
+    pub(crate) agent_type: Name,
+    pub(crate) name: Name,
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for PoolEvent {
+    type Rejection = Refused;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refused> {
+        let path = Path::<(String, String)>::from_request_parts(parts, state).await;
+        let Path((agent_type, name)) = path.map_err(|error| Refusal::new(Code::InvalidArgument, error.body_text()))?;
+        Ok(Self { agent_type: Name::parse("agent_type", &agent_type)?, name: Name::parse("name", &name)? })
+    }
+}
+
 async fn segment<S: Send + Sync>(parts: &mut Parts, state: &S) -> Result<String, Refused> {
     let path = Path::<String>::from_request_parts(parts, state).await;
     path.map(|Path(text)| text).map_err(|error| Refused::from(Refusal::new(Code::InvalidArgument, error.body_text())))

@@ -24,6 +24,7 @@ mod queues;
 mod quotas;
 mod runs;
 mod scaling;
+mod scaling_events;
 mod schedule_runs;
 mod schedules;
 pub(crate) mod streams;
@@ -40,7 +41,7 @@ use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequest, MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
+use axum::routing::{delete, get, post, put};
 use bravo_api::json;
 use bravo_model::{Code, Refusal};
 use http::{Method, Uri};
@@ -127,6 +128,9 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::POOL_DECISIONS, get(load::decisions))
         .route(paths::POOLS, get(scaling::list))
         .route(paths::POOL_HISTORY, get(scaling::history).put(scaling::put_history))
+        .route(paths::SCALING_EVENTS, get(scaling_events::list))
+        .route(paths::POOL_EVENTS, get(scaling_events::list_of_pool))
+        .route(paths::POOL_EVENT, put(scaling_events::put).delete(scaling_events::delete))
         .route(paths::POOL, get(scaling::read).put(scaling::put).delete(scaling::delete))
         .route(paths::CALLER, get(caller::read))
         .route(paths::KEYS, get(keys::list).post(keys::make))

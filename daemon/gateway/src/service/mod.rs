@@ -29,6 +29,7 @@ pub(crate) mod readiness;
 pub(crate) mod reads;
 pub(crate) mod runs;
 pub(crate) mod scaling;
+pub(crate) mod scaling_events;
 pub(crate) mod schedule_runs;
 pub(crate) mod schedules;
 pub(crate) mod search;

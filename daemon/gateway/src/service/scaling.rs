@@ -4,17 +4,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bravo_api::convert::scaling as convert;
+use bravo_api::convert::scaling_events as convert_events;
 use bravo_api::{keda, proto};
 use bravo_cluster::Repeat;
 use bravo_cluster::protocol::{Outlook, PastSeen, PointSeen, PoolSeen, UseSeen, queries};
 use bravo_common::ids::META_GROUP;
 use bravo_model::scaling::Mode;
-use bravo_model::{Code, Command, Envelope, Name, Refusal, Reply};
+use bravo_model::scaling_event::ScalingEvent;
+use bravo_model::{Code, Command, Envelope, Name, Refusal, Reply, Time};
 use bravo_services::scaling::OWN;
 use tokio::sync::watch;
 
 use super::spread::spread;
-use super::wrong_reply;
+use super::{scaling_events, wrong_reply};
 use crate::app::App;
 use crate::auth::Caller;
 use crate::call::{Call, hash};
@@ -54,15 +56,20 @@ pub(crate) async fn delete(app: &Arc<App>, call: &Call, agent_type: &Name) -> Re
 
 /// How one pool stands.
 pub(crate) async fn read(app: &Arc<App>, call: &Call, agent_type: &Name) -> Result<proto::ScalingState, Refusal> {
-    let found = app.scaling.outlooks(Some(agent_type.clone()), call.deadline).await?.into_iter().next();
-    found.map(told).ok_or_else(|| missing(agent_type))
+    pools(app, call, Some(agent_type)).await?.into_iter().next().ok_or_else(|| missing(agent_type))
 }
 
 /// How all pools stand, by agent type.
 pub(crate) async fn list(app: &Arc<App>, call: &Call) -> Result<proto::ListScalingResponse, Refusal> {
     let as_of_ms = app.cluster.now(META_GROUP);
-    let pools = app.scaling.outlooks(None, call.deadline).await?;
-    Ok(proto::ListScalingResponse { scaling: pools.into_iter().map(told).collect(), as_of_ms })
+    Ok(proto::ListScalingResponse { scaling: pools(app, call, None).await?, as_of_ms })
+}
+
+async fn pools(app: &Arc<App>, call: &Call, of: Option<&Name>) -> Result<Vec<proto::ScalingState>, Refusal> {
+    let (pools, events) =
+        tokio::try_join!(app.scaling.outlooks(of.cloned(), call.deadline), scaling_events::all(app, call, of))?;
+    let now = app.cluster.now(META_GROUP);
+    Ok(pools.into_iter().map(|pool| told(pool, &events, now)).collect())
 }
 
 /// The jobs that are remembered of a type.
@@ -117,7 +124,7 @@ fn missing(agent_type: &Name) -> Refusal {
     Refusal::new(Code::NotFound, detail)
 }
 
-async fn propose(app: &Arc<App>, call: &Call, command: Command) -> Result<(), Refusal> {
+pub(super) async fn propose(app: &Arc<App>, call: &Call, command: Command) -> Result<(), Refusal> {
     let body = hash(&[&Envelope::plain(command.clone()).encode()]);
     let envelope = call.envelope(Some(call.remembered("", body)), command);
     match app.cluster.propose(META_GROUP, &envelope, Repeat::Safe, call.deadline).await? {
@@ -126,7 +133,14 @@ async fn propose(app: &Arc<App>, call: &Call, command: Command) -> Result<(), Re
     }
 }
 
-fn told(Outlook { seen, uses }: Outlook) -> proto::ScalingState {
+fn told(Outlook { seen, uses }: Outlook, events: &[ScalingEvent], now: Time) -> proto::ScalingState {
+    let is_open = |event: &&ScalingEvent| event.announced.agent_type == seen.policy.agent_type && !event.is_scored();
+    let events: Vec<_> = events.iter().filter(is_open).map(|event| convert_events::told(event, now)).collect();
+    // The surpluses of events that overlap add up.
+    let factor = |at: Time| {
+        let running = events.iter().filter(|event| (event.from_ms..event.until_ms).contains(&at));
+        running.map(|event| event.factor).reduce(|sum, factor| sum + factor - 1.0)
+    };
     // Without a look there are no points, and no uses.
     let uses = uses.into_iter().chain(std::iter::repeat(UseSeen::default()));
     let point = |(point, used): (PointSeen, UseSeen)| proto::ForecastPoint {
@@ -137,6 +151,7 @@ fn told(Outlook { seen, uses }: Outlook) -> proto::ScalingState {
         cpu: used.cpu,
         memory: used.memory,
         workflows: used.workflows,
+        factor: factor(point.at),
     };
     let recommended = (seen.is_seen && seen.policy.mode != Mode::Off).then_some(seen.recommended);
     proto::ScalingState {
@@ -148,6 +163,7 @@ fn told(Outlook { seen, uses }: Outlook) -> proto::ScalingState {
         points: seen.points.into_iter().zip(uses).map(point).collect(),
         at_ms: seen.at,
         is_set: seen.is_set,
+        events,
     }
 }
 

@@ -11,10 +11,12 @@ use bravo_common::ids::META_GROUP;
 use bravo_common::telemetry::events::ScalingDecided;
 use bravo_common::telemetry::samples::PoolSample;
 use bravo_model::scaling::{Mode, ScalingPolicy};
+use bravo_model::scaling_event::ScalingEvent;
 use bravo_model::{Command, Envelope, Name, Time, view};
 use bravo_scaling::State;
 use bytes::Bytes;
 
+use super::events::{Scores, expected};
 use super::look::{Load, Look, Totals};
 use super::pool::Pool;
 use super::{Scaling, memory, own};
@@ -32,6 +34,7 @@ pub(super) struct Brain {
     /// The nodes themselves; none before what is remembered of them was read.
     own: Option<own::Size>,
     own_saved_at: Option<Instant>,
+    scores: Scores,
 }
 
 impl Brain {
@@ -41,6 +44,7 @@ impl Brain {
         let Some(meta) = cluster.group(META_GROUP) else { return self };
         let tick = scaling.tick();
         let policies = view::scalings(&*meta.replica.state.read());
+        let events = view::scaling_events(&*meta.replica.state.read(), None);
         let set: Vec<Name> = policies.iter().map(|policy| policy.agent_type.clone()).collect();
         let loads = self.look.take(cluster, tick, &set, Instant::now() + tick / 2).await;
         let at = cluster.now(META_GROUP);
@@ -49,7 +53,9 @@ impl Brain {
         let (brain, seen) = self
             .beside(move |brain| {
                 let loads = brain.settle(&of, policies, loads, tick.as_secs_f64());
-                let mut seen = brain.step(&loads, at);
+                let mut seen = brain.step(&loads, &events, at);
+                let pool = |name: &Name| Some((loads.get(name)?, brain.pools.get(name)?.controller.outcomes()));
+                brain.scores.count(events, at, pool);
                 let own = brain.own.as_ref().and_then(|own| own.told(at, tick.as_secs_f64()));
                 seen.extend(own.map(|own| (own.seen.policy.agent_type.clone(), own)));
                 seen
@@ -82,10 +88,11 @@ impl Brain {
     }
 
     /// Plans for all pools. One that fails takes no other along, and begins anew with what is kept of it.
-    fn step(&mut self, loads: &BTreeMap<Name, Load>, at: Time) -> BTreeMap<Name, Outlook> {
+    fn step(&mut self, loads: &BTreeMap<Name, Load>, events: &[ScalingEvent], at: Time) -> BTreeMap<Name, Outlook> {
         let mut seen = BTreeMap::new();
         self.pools.retain(|name, pool| {
             let Some(load) = loads.get(name) else { return true };
+            pool.controller.expect(expected(events, name, at));
             let Ok((told, fallback)) = catch_unwind(AssertUnwindSafe(|| pool.step(load, at))) else {
                 tracing::error!(agent_type = %name, "the plan for a pool failed");
                 return false;
@@ -180,6 +187,7 @@ impl Brain {
     /// Keeps in meta what was learned of pools and not kept for so long. A pool that was just met is not worth it yet.
     pub(super) async fn save(mut self, scaling: &Scaling, age: Duration) -> Self {
         let cluster = &scaling.cluster;
+        self.scores.keep(cluster, age.is_zero()).await;
         let (now, tick_ms) = (Instant::now(), scaling.tick_ms());
         let is_due = |saved_at: &mut Option<Instant>| now.duration_since(*saved_at.get_or_insert(now)) >= age;
         let due = self.pools.iter_mut().filter_map(|(name, pool)| is_due(&mut pool.saved_at).then(|| name.clone()));

@@ -11,6 +11,7 @@ use bravo_model::scaling::ScalingPolicy;
 use bravo_model::{Name, view};
 
 use super::Scaling;
+use super::events::expected;
 use super::look::Look;
 use super::pool::Pool;
 
@@ -33,6 +34,7 @@ impl Scaling {
         *looked_at = Some(Instant::now());
         let Some(meta) = self.cluster.group(META_GROUP) else { return };
         let policies = view::scalings(&*meta.replica.state.read());
+        let events = view::scaling_events(&*meta.replica.state.read(), None);
         let set: Vec<Name> = policies.iter().map(|policy| policy.agent_type.clone()).collect();
         let loads = Look::default().take(&self.cluster, self.tick(), &set, Instant::now() + PATIENCE).await;
         let (at, tick_s) = (self.cluster.now(META_GROUP), self.tick().as_secs_f64());
@@ -41,6 +43,7 @@ impl Scaling {
             let set = policies.iter().find(|policy| policy.agent_type == name).cloned();
             let (is_set, policy) = (set.is_some(), set.unwrap_or_else(|| ScalingPolicy::of(name.clone())));
             let mut pool = Pool::new(policy, is_set, tick_s, self.remembered(&name));
+            pool.controller.expect(expected(&events, &name, at));
             seen.insert(name, pool.step(&load, at).0);
         }
         self.leader_view.add(seen);

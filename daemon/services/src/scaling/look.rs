@@ -28,6 +28,8 @@ pub(super) struct Load {
     pub(super) capacity: u32,
     /// Jobs that wait for agents.
     pub(super) ready: u64,
+    /// How long the oldest of them has waited, in queues that hold no job back.
+    pub(super) wait_ms: u64,
     /// Jobs that wait and that no agent would get: their queue is paused, or at a limit.
     pub(super) held: u64,
     /// Jobs that the queues let be worked on at a time, if all of them bound it.
@@ -163,6 +165,7 @@ impl Look {
                 }
                 if gate.is_open() {
                     totals.add(*partition, &queue.name, queue.flow);
+                    load.wait_ms = load.wait_ms.max(queue.oldest_ready_at.map_or(0, |at| queue.now.saturating_sub(at)));
                 }
                 rooms.add(type_of(&queue.name), queue, gate);
                 passed.insert(place, now);

@@ -3,7 +3,7 @@
 //! ```text
 //!  partitions: counts, flows, what is known to come ─┐
 //!  nodes: workers                                    ├─► look ─► Brain (a Controller a type) ─► how pools stand
-//!  meta: policies, memories                         ─┘   (meta's leader, each tick)                 │
+//!  meta: policies, memories, announced events       ─┘   (meta's leader, each tick)                 │
 //!                                                                                                    │
 //!      REST, gRPC, KEDA ◄── any node asks meta's leader ◄────────────────────────────────────────────┤
 //!      actuators of each node ◄── shares: who runs how many of them ◄────────────────────────────────┘
@@ -18,6 +18,7 @@
 
 pub(crate) mod act;
 mod brain;
+mod events;
 mod first;
 mod gate;
 mod lead;

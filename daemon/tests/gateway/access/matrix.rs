@@ -50,6 +50,8 @@ fn needs(operation: &str) -> Needs {
         "listScaling" | "getScaling" | "getScalingHistory" | "listWorkers" | "getCluster" | "compareDigests"
         | "getUpgrade" => WHOLE_READ,
         "putScaling" | "deleteScaling" | "putScalingHistory" => ADMIN,
+        "listScalingEvents" | "listPoolEvents" => WHOLE_READ,
+        "putScalingEvent" | "deleteScalingEvent" => ADMIN,
         "putQueue" | "deleteQueue" | "pauseQueue" | "resumeQueue" | "drainQueue" | "purgeQueue" | "redriveQueue"
         | "putTemplate" | "deleteTemplate" | "addMember" | "removeMember" | "transferLeadership" | "putQuota"
         | "deleteQuota" | "listAudit" | "takeBackup" | "restoreBackup" | "resumeCluster" | "upgradeCluster" => ADMIN,
@@ -100,6 +102,9 @@ fn operation_of(method: &str) -> String {
         ("Cluster", "RemoveMember") => "removeMember".into(),
         ("Scaling", "GetHistory") => "getScalingHistory".into(),
         ("Scaling", "PutHistory") => "putScalingHistory".into(),
+        ("Scaling", "PutEvent") => "putScalingEvent".into(),
+        ("Scaling", "ListEvents") => "listScalingEvents".into(),
+        ("Scaling", "DeleteEvent") => "deleteScalingEvent".into(),
         ("Workflows", "AddTasks") => "addTasks".into(),
         ("Workflows", "ListItems") => "listItems".into(),
         ("Workflows", "GetTask") => "getTask".into(),

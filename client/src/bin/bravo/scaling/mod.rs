@@ -2,6 +2,7 @@
 //! with that or with a trace.
 
 mod backtest;
+mod events;
 mod history;
 mod pools;
 
@@ -26,6 +27,12 @@ enum Command {
     Put(pools::Put),
     /// Delete a policy; by default Bravo only advises
     Delete(pools::Named),
+    /// Announce a time in which more jobs come than usual, so that agents are ready for them
+    Expect(events::Expect),
+    /// List announced events, and how those of the last 30 days went
+    Events(events::List),
+    /// Withdraw an announced event
+    Withdraw(events::Withdraw),
     /// Export or import the history of a type's jobs, on which forecasts rest
     #[command(subcommand)]
     History(history::Command),
@@ -39,6 +46,9 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
         Command::Get(named) => pools::get(named, global).await,
         Command::Put(put) => pools::put(put, global).await,
         Command::Delete(named) => pools::delete(named, global).await,
+        Command::Expect(event) => events::expect(event, global).await,
+        Command::Events(list) => events::list(list, global).await,
+        Command::Withdraw(event) => events::withdraw(event, global).await,
         Command::History(command) => history::run(command, global).await,
         Command::Backtest(question) => backtest::run(&question, global).await,
     }

@@ -171,5 +171,9 @@ fn details(pool: &ScalingAnswer) -> String {
         text.push('\n');
         text.push_str(&table.render());
     }
+    if !pool.events.is_empty() {
+        text.push('\n');
+        text.push_str(&super::events::table(&pool.events));
+    }
     text
 }
