@@ -3,7 +3,7 @@
 
 use std::marker::PhantomData;
 
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use tonic::Status;
@@ -52,16 +52,26 @@ impl<D: Decoder<Error = Status>> Decoder for BoundedDecoder<D> {
     type Error = Status;
 
     fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<Self::Item>, Status> {
-        if has_more_fields(bytes.chunk(), FIELDS_MAX) {
-            let detail = format!("a message has at most {FIELDS_MAX} parts");
-            return Err(status_of(Refusal::new(Code::PayloadTooLarge, detail)));
-        }
+        check_fields(bytes.chunk()).map_err(status_of)?;
         self.0.decode(bytes)
     }
 
     fn buffer_settings(&self) -> BufferSettings {
         self.0.buffer_settings()
     }
+}
+
+/// Reads a message that came encoded in a field of another one.
+pub(crate) fn decode<T: Message + Default>(field: &str, bytes: Bytes) -> Result<T, Refusal> {
+    check_fields(&bytes)?;
+    T::decode(bytes).map_err(|error| Refusal::new(Code::InvalidArgument, format!("{field}: {error}")))
+}
+
+fn check_fields(message: &[u8]) -> Result<(), Refusal> {
+    if has_more_fields(message, FIELDS_MAX) {
+        return Err(Refusal::new(Code::PayloadTooLarge, format!("a message has at most {FIELDS_MAX} parts")));
+    }
+    Ok(())
 }
 
 /// What cannot be read is for prost to refuse.

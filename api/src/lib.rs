@@ -21,6 +21,7 @@ pub mod document;
 mod errors_page;
 pub mod json;
 pub mod keys;
+pub mod large;
 pub mod problem;
 mod schema;
 #[cfg(feature = "templates")]

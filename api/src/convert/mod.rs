@@ -4,6 +4,7 @@
 //! Times and keys of one job are checked in [`jobs`], leases and what ends them in [`leases`].
 
 mod at;
+pub mod calls;
 pub mod events;
 pub mod jobs;
 pub mod leases;

@@ -6,7 +6,7 @@ use bravo_api::proto;
 use bravo_api::proto::runs_server::Runs;
 use bravo_model::run::{Retry, SpawnWorkflow};
 use bravo_model::workflow::WorkflowId;
-use bravo_model::{Command, Reply, limits, view};
+use bravo_model::{Code, Command, Refusal, Reply, limits, view};
 use tonic::{Request, Response};
 
 use super::jobs::Answered;
@@ -14,8 +14,15 @@ use super::memory::{Node, state_of, wrong};
 
 /// Questions of one page.
 const QUESTIONS_MAX: usize = 1_000;
+/// How long a link to a stream holds unless it is asked otherwise.
+const STREAM_LINK_MS: u64 = 600_000;
 
-fn result(reply: Reply) -> Option<proto::RunResult> {
+/// A link for code that hands one on. No page is behind it.
+fn nowhere(page: &str, expires_at_ms: Option<u64>) -> Response<proto::Link> {
+    Response::new(proto::Link { url: format!("http://bravo.invalid/{page}?token=test"), expires_at_ms })
+}
+
+pub(super) fn result(reply: Reply) -> Option<proto::RunResult> {
     match reply {
         Reply::Runs(results) => results.into_iter().next().map(proto::RunResult::from),
         _ => None,
@@ -62,12 +69,20 @@ impl Runs for Node {
         }
     }
 
-    async fn make_answer_link(&self, _: Request<proto::MakeAnswerLinkRequest>) -> Answered<proto::Link> {
-        Err(tonic::Status::unimplemented("a cluster in memory has no links"))
+    async fn make_answer_link(&self, request: Request<proto::MakeAnswerLinkRequest>) -> Answered<proto::Link> {
+        let proto::MakeAnswerLinkRequest { id, name, ttl_ms } = request.into_inner();
+        let seq = jobs::job_id(&id).map_err(status_of)?.seq;
+        let state = self.state.lock();
+        let none = || status_of(Refusal::new(Code::NotFound, format!("run {id} has no open question {name:?}")));
+        let asked = view::question(&state.rows, seq, &name, None).ok_or_else(none)?;
+        let ends = [asked.wait.until, ttl_ms.map(|ms| state.now().saturating_add(ms))];
+        Ok(nowhere("answer", ends.into_iter().flatten().min()))
     }
 
-    async fn make_stream_link(&self, _: Request<proto::MakeStreamLinkRequest>) -> Answered<proto::Link> {
-        Err(tonic::Status::unimplemented("a cluster in memory has no links"))
+    async fn make_stream_link(&self, request: Request<proto::MakeStreamLinkRequest>) -> Answered<proto::Link> {
+        let proto::MakeStreamLinkRequest { id, ttl_ms } = request.into_inner();
+        self.job(&id).map_err(status_of)?;
+        Ok(nowhere("stream", Some(self.state.lock().now().saturating_add(ttl_ms.unwrap_or(STREAM_LINK_MS)))))
     }
 
     async fn signal(&self, request: Request<proto::SignalRunRequest>) -> Answered<proto::JobStateResponse> {

@@ -1,17 +1,22 @@
 //! A worker's stream.
 
-use bravo_api::convert::leases;
-use bravo_api::problem::status_of;
+use bravo_api::convert::calls::{self, RunCall};
+use bravo_api::convert::{leases, runs};
+use bravo_api::problem::{refusal_of, status_of};
 use bravo_api::proto;
+use bravo_api::proto::runs_server::Runs;
+use bravo_api::proto::streams_server::Streams;
 use bravo_model::command::Lease;
-use bravo_model::{Command, Refusal, Reply};
+use bravo_model::{Code, Command, Refusal, Reply};
+use prost::Message;
 use proto::work_request::Message as Asked;
 use proto::work_response::Message as Told;
 use tokio::sync::mpsc;
-use tonic::{Status, Streaming};
+use tonic::{Request, Status, Streaming};
 
 use super::jobs::item;
 use super::memory::Node;
+use super::runs::result;
 
 type Responses = mpsc::Sender<Result<proto::WorkResponse, Status>>;
 
@@ -30,7 +35,7 @@ pub(super) async fn work(node: Node, mut requests: Streaming<proto::WorkRequest>
     loop {
         let answer = tokio::select! {
             request = requests.message() => match request {
-                Ok(Some(request)) => worker.hear(&node, request),
+                Ok(Some(request)) => worker.hear(&node, request).await,
                 _ => return,
             },
             _ = changed.changed() => Ok(None),
@@ -51,7 +56,8 @@ pub(super) async fn work(node: Node, mut requests: Streaming<proto::WorkRequest>
 }
 
 impl Worker {
-    fn hear(&mut self, node: &Node, request: proto::WorkRequest) -> Result<Option<Told>, Refusal> {
+    async fn hear(&mut self, node: &Node, request: proto::WorkRequest) -> Result<Option<Told>, Refusal> {
+        let of_runs = |sequence, results| Some(Told::RunResults(proto::RunBatchResults { sequence, results }));
         let (sequence, results) = match request.message {
             Some(Asked::Hello(hello)) => {
                 self.hello = Some(leases::hello(hello)?);
@@ -70,8 +76,19 @@ impl Worker {
             Some(Asked::Extend(batch)) => {
                 (batch.sequence, node.each(leases::extends(batch.leases)?, Command::Extend, item))
             }
-            // Runs of this library speak to their own service.
-            _ => return Ok(None),
+            Some(Asked::Journal(batch)) => {
+                return Ok(of_runs(
+                    batch.sequence,
+                    node.each(runs::journals(batch.journals)?, Command::Journal, result),
+                ));
+            }
+            Some(Asked::Park(batch)) => {
+                return Ok(of_runs(batch.sequence, node.each(runs::parks(batch.parks)?, Command::Park, result)));
+            }
+            Some(Asked::Call(call)) => {
+                return Ok(Some(Told::CallResult(calls::result(call.sequence, make(node, call.request).await))));
+            }
+            None => return Ok(None),
         };
         Ok(Some(Told::Results(proto::Results { sequence, results })))
     }
@@ -95,4 +112,17 @@ impl Worker {
         }
         (!jobs.is_empty()).then(|| Told::Jobs(proto::Delivery { jobs, leader: String::new() }))
     }
+}
+
+/// Makes a call of a run as if it had come by itself; gives its response, encoded.
+async fn make(node: &Node, request: Option<proto::run_call::Request>) -> Result<Vec<u8>, Refusal> {
+    fn encoded(response: tonic::Response<impl Message>) -> Vec<u8> {
+        response.into_inner().encode_to_vec()
+    }
+    let answer = match RunCall::read(request)? {
+        RunCall::Spawn(request) => node.spawn(Request::new(request)).await.map(encoded),
+        RunCall::SpawnWorkflow(request) => node.spawn_workflow(Request::new(*request)).await.map(encoded),
+        RunCall::Emit(request) => node.emit(Request::new(request)).await.map(encoded),
+    };
+    answer.map_err(|status| refusal_of(&status).unwrap_or_else(|| Refusal::new(Code::Internal, status.message())))
 }

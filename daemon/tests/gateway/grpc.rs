@@ -135,7 +135,7 @@ async fn batches_stream_in_and_each_is_answered() {
     assert_eq!(queue.counts.unwrap().ready, 1_000);
 }
 
-struct Worker {
+pub(crate) struct Worker {
     asks: mpsc::Sender<proto::WorkRequest>,
     answers: Streaming<proto::WorkResponse>,
 }
@@ -145,7 +145,7 @@ impl Worker {
         Self::open_as("streamer", node, queues).await
     }
 
-    async fn open_as(worker_id: &str, node: usize, queues: &[&str]) -> Self {
+    pub(crate) async fn open_as(worker_id: &str, node: usize, queues: &[&str]) -> Self {
         let (asks, receiver) = mpsc::channel(64);
         let hello = proto::Hello {
             worker_id: worker_id.into(),
@@ -159,11 +159,11 @@ impl Worker {
         Self { asks, answers }
     }
 
-    async fn ask(&self, message: Ask) {
+    pub(crate) async fn ask(&self, message: Ask) {
         self.asks.send(proto::WorkRequest { message: Some(message) }).await.unwrap();
     }
 
-    async fn next(&mut self, patience: u64) -> Option<Said> {
+    pub(crate) async fn next(&mut self, patience: u64) -> Option<Said> {
         let next = tokio::time::timeout(Duration::from_millis(patience), self.answers.message()).await;
         next.ok()?.unwrap()?.message
     }

@@ -185,3 +185,26 @@ async fn the_same_is_told_and_heard_over_grpc() {
     }
     assert_eq!(back.message().await.unwrap(), None);
 }
+
+#[tokio::test]
+async fn a_step_that_a_later_lease_does_in_silence_is_reset_and_one_that_was_done_is_not() {
+    let mut run = Held::new(nodes(), "told-silent").await;
+    let write = async |run: &Held, key: &str| {
+        let journal = json!({"id": run.id, "lease_token": run.token, "entries": [{"key": key, "value": 1}]});
+        let written = run.post(1, "/api/v1/jobs/journal", json!({"journals": [journal]}).to_string()).await.ok();
+        assert_eq!(written["results"][0]["ok"], true);
+    };
+    let mut early = run.watch(1, None).await;
+    run.emit(0, json!([{"step": "done", "data": "a"}, {"step": "cut", "data": "b"}])).await.ok();
+    write(&run, "done").await;
+    let nack = json!({"nacks": [{"id": run.id, "lease_token": run.token, "retry_in_ms": 0}]});
+    run.post(0, "/api/v1/jobs/nack", nack.to_string()).await.ok();
+    run.lease("told-silent").await;
+    write(&run, "cut").await;
+    assert_eq!((said(&early.next().await), said(&early.next().await)), ("a".into(), "b".into()));
+    let reset = early.next().await;
+    assert_eq!((reset.name.as_str(), &reset.data), ("reset", &json!({"step": "cut"})));
+    run.ack().await;
+    assert_eq!(rest(early).await, ["end succeeded"]);
+    assert_eq!(rest(run.watch(2, None).await).await, ["a", "b", "reset", "end succeeded"]);
+}

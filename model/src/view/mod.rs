@@ -46,7 +46,7 @@ pub use queue::{
     Limits, Offer, QueueLoad, QueueView, definition, definitions, deliverable, deliverable_at, held, lendable, lent,
     load, loans, offer, queue, queues, ready_by_priority, urgency,
 };
-pub use run::{OpenQuestion, journal, link_secret, question, questions, run, waits};
+pub use run::{OpenQuestion, entry, has_child, journal, link_secret, question, questions, run, waits};
 pub use scaling::{scaling_events, scaling_memories, scaling_memory, scalings};
 pub use schedule::{TicksWanted, schedule, schedule_runs, schedules, ticks_outdated, ticks_wanted};
 pub use search::{Order, Paging, search_jobs, search_workflows};

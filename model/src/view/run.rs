@@ -2,7 +2,7 @@
 
 use crate::id::Name;
 use crate::row;
-use crate::run::{Entry, LinkSecret, On, Question, Run, Wait};
+use crate::run::{Child, Entry, LinkSecret, On, Question, Run, Wait};
 use crate::table::{self, H16, tag};
 use crate::txn::{Key, Read};
 
@@ -33,6 +33,17 @@ pub fn journal(rows: &impl Read, seq: u64, after: u32, bytes_max: usize) -> (Vec
     let next = (entries.len() > count).then(|| entries[count - 1].number);
     entries.truncate(count);
     (entries, next)
+}
+
+/// The entry that a journal has under a key.
+pub fn entry(rows: &impl Read, seq: u64, key: &str) -> Option<Entry> {
+    row::read(rows, &table::run::named(tag::JOURNAL, seq, key))
+}
+
+/// Whether a run has started a job or a workflow under a key.
+pub fn has_child(rows: &impl Read, seq: u64, key: &str) -> bool {
+    let child: Option<Child> = row::read(rows, &table::run::named(tag::CHILD, seq, key));
+    child.is_some()
 }
 
 /// What a run waits for, the oldest first.

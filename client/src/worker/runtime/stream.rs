@@ -131,7 +131,7 @@ impl Runtime {
                 self.lost(&Error::Unreachable(detail));
             }
             // This worker asks for none of them here. Or of a newer version.
-            Some(Response::RunResults(_)) | None => (),
+            Some(Response::RunResults(_) | Response::CallResult(_)) | None => (),
         }
     }
 }

@@ -11,14 +11,13 @@ use bravo_api::problem::{named, status_of};
 use bravo_api::proto::{self, enqueue_result::Outcome};
 use bravo_cluster::homes;
 use bravo_common::ids::partition_group;
-use bravo_common::telemetry::events::RequestShed;
-use bravo_model::{Code, JobId, Refusal};
+use bravo_model::{JobId, Refusal};
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use tonic::{Status, Streaming};
 
 use super::jobs::ENQUEUE;
-use super::{digest, leaves};
+use super::{digest, enter, late, leaves};
 use crate::app::App;
 use crate::call::Call;
 use crate::service;
@@ -83,17 +82,12 @@ fn better_prefix(app: &App, batch: &proto::EnqueueBatch) -> String {
 }
 
 async fn enqueue(app: &Arc<App>, call: &Call, batch: proto::EnqueueBatch) -> Result<proto::EnqueueResponse, Refusal> {
-    app.door.holds(&app.cluster, &call.caller)?;
-    let Ok(_place) = app.in_flight.try_acquire() else {
-        RequestShed { reason: "limits.requests_in_flight_max" }.emit();
-        return Err(Refusal::retry_after(Code::Shed, "this node works on as many requests as it may", 100));
-    };
+    let _place = enter(app, call)?;
     let call =
         call.part(Duration::from_millis(app.limits.request_timeout_ms)).keyed(ENQUEUE, &batch.idempotency_key)?;
     let call = call.kept(batch.key_kept_ms);
     let body = call.key.as_ref().map_or([0; 16], |_| digest_of(&batch.jobs));
     let jobs = checked::new_jobs(batch.jobs)?;
-    let late = || Refusal::retry_after(Code::DeadlineExceeded, "no answer in time; the outcome is unknown", 100);
     let work = service::enqueue::enqueue(app, &call, jobs, || body);
     tokio::time::timeout_at(call.deadline.into(), work).await.unwrap_or_else(|_| Err(late()))
 }

@@ -34,10 +34,12 @@ use bravo_api::proto::templates_server::TemplatesServer;
 use bravo_api::proto::webhooks_server::WebhooksServer;
 use bravo_api::proto::workflows_server::WorkflowsServer;
 use bravo_api::{FILE_DESCRIPTOR_SET, MESSAGE_BYTES_MAX};
+use bravo_common::telemetry::events::RequestShed;
 use bravo_model::{Code, Refusal};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use prost::Message;
+use tokio::sync::SemaphorePermit;
 use tonic::codec::CompressionEncoding;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
@@ -183,6 +185,20 @@ fn until_over<T: Send + 'static>(
         leaves.or_else(|| app.door.holds(&app.cluster, &caller).err()).map(|refusal| Err(status_of(refusal)))
     };
     told.map(Ok).chain(stream::once(why).filter_map(std::future::ready)).boxed()
+}
+
+/// Lets in a request that came on a stream: its caller's key still holds, and it has a place among those under way.
+fn enter<'a>(app: &'a App, call: &Call) -> Result<SemaphorePermit<'a>, Refusal> {
+    app.door.holds(&app.cluster, &call.caller)?;
+    app.in_flight.try_acquire().map_err(|_| {
+        RequestShed { reason: "limits.requests_in_flight_max" }.emit();
+        Refusal::retry_after(Code::Shed, "this node works on as many requests as it may", 100)
+    })
+}
+
+/// What such a request is answered when its time is over.
+fn late() -> Refusal {
+    Refusal::retry_after(Code::DeadlineExceeded, "no answer in time; the outcome is unknown", 100)
 }
 
 /// Why a node ends a stream that its caller did not end.

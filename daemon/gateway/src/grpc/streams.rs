@@ -1,14 +1,21 @@
 //! `bravo.v1.Streams`.
 
+use std::sync::Arc;
+
 use bravo_api::convert::streams as checked;
 use bravo_api::problem::status_of;
 use bravo_api::proto::{self, streams_server::Streams};
+use bravo_model::Refusal;
 use futures_util::stream::{self, BoxStream};
 use tonic::{Request, Response, Status};
 
 use super::{Api, call_of, unary, until_over};
+use crate::app::App;
+use crate::call::Call;
 use crate::front::InFlight;
-use crate::service::streams::{Follow, emit};
+use crate::service::streams::{self, Follow};
+
+pub(super) const EMIT: &str = "/bravo.v1.Streams/Emit";
 
 #[tonic::async_trait]
 impl Streams for Api {
@@ -16,15 +23,7 @@ impl Streams for Api {
 
     async fn emit(&self, request: Request<proto::EmitRequest>) -> Result<Response<proto::EmitResponse>, Status> {
         let call = call_of(&request)?;
-        let message = request.into_inner();
-        let call = call.keyed("/bravo.v1.Streams/Emit", &message.idempotency_key).map_err(status_of)?;
-        unary(&call, async {
-            let token = message.lease_token;
-            let (id, events) = checked::emit(message)?;
-            emit(&self.app, &call, (id, token), events).await?;
-            Ok(proto::EmitResponse {})
-        })
-        .await
+        unary(&call, emit(&self.app, &call, request.into_inner())).await
     }
 
     async fn follow(&self, request: Request<proto::FollowRequest>) -> Result<Response<Self::FollowStream>, Status> {
@@ -44,4 +43,16 @@ impl Streams for Api {
         });
         Ok(Response::new(until_over(self, &call, events)))
     }
+}
+
+/// `Emit`, by itself or on a worker's stream: a key is the same in both.
+pub(super) async fn emit(
+    app: &Arc<App>,
+    call: &Call,
+    request: proto::EmitRequest,
+) -> Result<proto::EmitResponse, Refusal> {
+    let (call, token) = (call.keyed(EMIT, &request.idempotency_key)?, request.lease_token);
+    let (id, events) = checked::emit(request)?;
+    streams::emit(app, &call, (id, token), events).await?;
+    Ok(proto::EmitResponse {})
 }

@@ -16,6 +16,7 @@ pub(crate) mod gauges;
 pub(crate) mod items;
 pub(crate) mod jobs;
 pub(crate) mod keys;
+mod large;
 pub(crate) mod lease;
 mod lease_again;
 pub(crate) mod lifecycle;

@@ -24,7 +24,7 @@ use crate::call::{Call, hash};
 use crate::rate::{Charge, Charged, Projects, SharedRate};
 
 /// What a call adds to a project.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Added {
     /// Jobs.
     pub(crate) jobs: u64,

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bravo_api::convert::reads::Freshness;
 use bravo_api::convert::{jobs as convert, runs};
+use bravo_api::large::named_signal;
 use bravo_api::template::refuses_answer;
 use bravo_api::{Rejection, proto};
 use bravo_cluster::Repeat;
@@ -13,18 +14,20 @@ use bravo_cluster::protocol::{JournalRead, queries};
 use bravo_common::ids::partition_group;
 use bravo_common::telemetry::events::RunsAsked;
 use bravo_model::audit::NewEntry;
-use bravo_model::run::{Spawn, SpawnWorkflow, Tell};
+use bravo_model::run::{NewChild, Spawn, SpawnWorkflow, Tell};
 use bravo_model::view::OpenQuestion;
-use bravo_model::{Code, Command, Job, JobId, Name, Refusal, Reply, rules};
+use bravo_model::{Code, Command, Job, JobId, Name, Refusal, Reply, rules, view};
+use bytes::Bytes;
 use futures_util::future::join_all;
 
 use super::jobs::{group, no_job, state_of};
 use super::quotas::{self, Added};
 use super::reads::read as read_group;
 use super::templates::blocking;
-use super::{workflows, wrong_reply};
+use super::{large, workflows, wrong_reply};
 use crate::app::App;
 use crate::call::{Call, hash};
+use crate::rate::Charged;
 use crate::{canonical_json, depth};
 
 /// Makes children of a run, if its project may have them and their queues are known.
@@ -40,8 +43,9 @@ pub(crate) async fn spawn(
         spawn.jobs.iter().enumerate().map(|(index, child)| (format!("jobs[{index}].job.queue"), &child.job.queue));
     app.definitions.refuse_unknown(&app.cluster, queues).map_err(|rejection| rejection.refusal)?;
     let project = record(app, call, id).await?.project;
-    let bytes = spawn.jobs.iter().map(|child| child.job.payload.bytes.len() as u64).sum();
-    let charged = quotas::take(app, [(&project, Added { jobs: spawn.jobs.len() as u64, bytes })])?;
+    let added = |child: &NewChild| Added { jobs: 1, bytes: child.job.payload.bytes.len() as u64 };
+    let children: Vec<_> = spawn.jobs.iter().map(|child| (child.key.as_str(), added(child))).collect();
+    let charged = charge_new(app, call, (id, &project), &children).await?;
     RunsAsked { operation: "child", count: spawn.jobs.len() }.emit();
     let envelope = call.envelope(None, Command::Spawn(Box::new(spawn)));
     let reply = app.cluster.propose(group(app, id)?, &envelope, Repeat::Safe, call.deadline).await;
@@ -65,8 +69,9 @@ pub(crate) async fn spawn_workflow(
     let project_id = record(app, call, id).await?.project.into();
     let workflow = proto::StartWorkflowRequest { project_id, ..workflow.unwrap_or_default() };
     let metadata = workflows::metadata(&workflow)?;
-    let workflow = workflows::prepare(app, call, workflow);
-    let (charged, workflow) = workflows::charged(app, workflow.await?).await?;
+    let workflow = workflows::prepare(app, call, workflow).await?;
+    let added = workflows::added_by(app, &workflow).await?;
+    let charged = charge_new(app, call, (id, &workflow.project), &[(key.as_str(), added)]).await?;
     RunsAsked { operation: "child", count: 1 }.emit();
     let spawn = SpawnWorkflow { seq: id.seq, token, key, is_detached, workflow };
     let spawn = Box::new(spawn);
@@ -77,6 +82,33 @@ pub(crate) async fn spawn_workflow(
     Ok(workflows::status_of(id.partition, &quotas::settle(app, charged, reply)?)?)
 }
 
+/// Charges a run's project for those of these children, by their keys, that the run does not have yet.
+async fn charge_new(
+    app: &App,
+    call: &Call,
+    (id, project): (JobId, &Name),
+    children: &[(&str, Added)],
+) -> Result<Charged, Refusal> {
+    let here = app.cluster.group(partition_group(id.partition)).filter(|_| quotas::bounds(app, project));
+    let Some(replica) = here.map(|group| &group.replica) else { return Ok(Charged::default()) };
+    let new = || {
+        let state = replica.state.read();
+        let new = children.iter().filter(|(key, _)| !view::has_child(&*state, id.seq, key));
+        new.map(|(_, added)| *added).reduce(|a, b| Added { jobs: a.jobs + b.jobs, bytes: a.bytes + b.bytes })
+    };
+    let take = |added: Option<Added>| quotas::take(app, added.map(|added| (project, added)));
+    let first = new();
+    let refusal = match take(first) {
+        Ok(charged) => return Ok(charged),
+        Err(refusal) => refusal,
+    };
+    // This node's replica may not know yet what the first call made.
+    let applied = app.cluster.read(replica.group, queries::Applied, call.deadline).await?;
+    let _ = tokio::time::timeout_at(call.deadline.into(), replica.wait_applied(applied)).await;
+    let second = new();
+    if second == first { Err(refusal) } else { take(second) }
+}
+
 /// Tells a run something. The answer to an open question must fit its schema, and is noted in the audit log.
 pub(crate) async fn signal(
     app: &Arc<App>,
@@ -85,12 +117,8 @@ pub(crate) async fn signal(
 ) -> Result<proto::JobStateResponse, Refusal> {
     depth::check_text("payload", [tell.payload.as_ref()])?;
     let asked = question(app, call, id, &tell.name, tell.wait).await?;
-    if let Some(schema) = asked.as_ref().map(|asked| asked.question().schema).filter(|schema| !schema.is_empty()) {
-        let answer = tell.payload.clone();
-        let wrong = blocking(move || refuses_answer(&schema, &answer)).await?;
-        if !wrong.is_empty() {
-            return Err(Rejection::invalid(wrong).refusal);
-        }
+    if let Some(asked) = &asked {
+        check_answer(app, call, id, asked, tell.payload.clone()).await?;
     }
     RunsAsked { operation: if asked.is_some() { "answer" } else { "signal" }, count: 1 }.emit();
     let body = hash(&[tell.name.as_bytes(), &canonical_json::digest(&tell.payload)]);
@@ -105,6 +133,29 @@ pub(crate) async fn signal(
         }
         other => Err(wrong_reply(&other)),
     }
+}
+
+/// Refuses an answer that does not fit its question's schema, or that names an artifact which the run could not read.
+async fn check_answer(
+    app: &Arc<App>,
+    call: &Call,
+    id: JobId,
+    asked: &OpenQuestion,
+    mut answer: Bytes,
+) -> Result<(), Refusal> {
+    let schema = asked.question().schema;
+    if let Some(kept) = named_signal(&id.to_string(), &answer) {
+        let missing = || Refusal::new(Code::InvalidArgument, "answer: it names an artifact that is not there");
+        let stored = large::find(app, call, &asked.project, &kept).await?.ok_or_else(missing)?;
+        if !schema.is_empty() {
+            answer = stored.read(app, 0).await?;
+        }
+    }
+    if schema.is_empty() {
+        return Ok(());
+    }
+    let wrong = blocking(move || refuses_answer(&schema, &answer)).await?;
+    if wrong.is_empty() { Ok(()) } else { Err(Rejection::invalid(wrong).refusal) }
 }
 
 /// The open question of a run that a signal of this name answers; with a number, that of this wait alone.

@@ -31,7 +31,7 @@ use crate::{canonical_json, depth};
 
 pub(crate) use approvals::approvals;
 use start::added;
-pub(crate) use start::{charged, metadata, prepare, start};
+pub(crate) use start::{added_by, metadata, prepare, start};
 pub(crate) use why::why;
 
 /// A workflow with all its tasks, and those of their results that have no more than `results_max` bytes together.

@@ -3,7 +3,7 @@
 //! Positions follow the state's clock, so that those of a later leader are larger. What earlier leaders kept is lost; who has
 //! read some of it is told so, and so is who begins to read the stream of a run that worked under one of them.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
 use bravo_cluster::protocol::{Emitted, StreamItem};
@@ -64,12 +64,21 @@ struct Stream {
     /// Nothing that the run's attempt told is lost with them.
     is_whole: bool,
     turn: u64,
-    /// The lease under which something was told last.
+    /// The run's newest lease that is known here.
     token: u64,
     /// Steps that told something under earlier leases, and nothing since.
-    earlier: BTreeSet<Arc<str>>,
+    earlier: BTreeMap<Arc<str>, Earlier>,
     calls: VecDeque<[u8; 16]>,
     grew: watch::Sender<()>,
+}
+
+/// What is known of a step that told something under an earlier lease.
+#[derive(Clone, Copy)]
+struct Earlier {
+    /// That lease.
+    token: u64,
+    /// The step was done under it, so what it told counts.
+    is_done: bool,
 }
 
 impl Kept {
@@ -96,6 +105,34 @@ impl Kept {
         inner.bytes = inner.bytes + after - before;
         inner.touch(id);
         inner.make_room(self.bytes_max);
+    }
+
+    /// The steps that told something under leases before this one, and of which it is not known how they ended.
+    pub(super) fn cut_short(&self, id: StreamId, times: Times, token: u64) -> Vec<Arc<str>> {
+        let inner = &mut *self.inner.lock();
+        let stream = inner.open(id, times);
+        stream.know_lease(token);
+        stream.earlier.iter().filter(|(_, earlier)| !earlier.is_done).map(|(step, _)| step.clone()).collect()
+    }
+
+    /// These steps were done, each under this lease. What one told under an earlier lease does not count.
+    pub(super) fn done(&self, id: StreamId, times: Times, steps: Vec<(Arc<str>, u64)>) {
+        let inner = &mut *self.inner.lock();
+        let stream = inner.open(id, times);
+        let before = stream.ring.bytes();
+        for (step, token) in steps {
+            match stream.earlier.get_mut(&step) {
+                Some(earlier) if earlier.token < token => {
+                    stream.earlier.remove(&step);
+                    stream.push(times.now, Emitted { step, data: None });
+                    stream.grew.send_replace(());
+                }
+                Some(earlier) => earlier.is_done = true,
+                None => (),
+            }
+        }
+        let after = stream.ring.bytes();
+        inner.bytes = inner.bytes + after - before;
     }
 
     /// What a run told after a position, and what tells of more.
@@ -177,20 +214,27 @@ impl Stream {
             is_whole,
             turn,
             token: 0,
-            earlier: BTreeSet::new(),
+            earlier: BTreeMap::new(),
             calls: VecDeque::new(),
             grew: watch::channel(()).0,
         }
     }
 
-    fn take(&mut self, now: Time, token: u64, events: Vec<Emitted>) {
-        if self.token != token {
-            self.earlier = self.ring.steps().cloned().collect();
-            self.token = token;
+    fn know_lease(&mut self, token: u64) {
+        if token <= self.token {
+            return;
         }
+        let last = |step: &Arc<str>| self.earlier.get(step).map_or(self.token, |earlier| earlier.token);
+        // A retry may have made the journal forget what was done.
+        let steps = self.ring.steps().map(|step| (step.clone(), Earlier { token: last(step), is_done: false }));
+        (self.earlier, self.token) = (steps.collect(), token);
+    }
+
+    fn take(&mut self, now: Time, token: u64, events: Vec<Emitted>) {
+        self.know_lease(token);
         for event in events {
             // A worker that took over need not know that the one before told something.
-            if self.earlier.remove(&event.step) && event.data.is_some() {
+            if self.earlier.remove(&event.step).is_some() && event.data.is_some() {
                 self.push(now, Emitted { step: event.step.clone(), data: None });
             }
             self.push(now, event);

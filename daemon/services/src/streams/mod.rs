@@ -25,6 +25,7 @@ use bravo_cluster::raft::group::Group;
 use bravo_cluster::{CallError, Cluster, Repeat};
 use bravo_common::ids::{group_partition, partition_group};
 use bravo_common::telemetry::events::RequestShed;
+use bravo_model::run::What;
 use bravo_model::{Code, Job, JobId, JobState, Refusal, view};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -162,6 +163,7 @@ impl Streams {
             here.linearize().await?;
             // Looked at first: whatever a run told came before its end.
             let job = job(here, seq)?;
+            self.reset_silent(here, &job);
             let (items, mut grew) = self.kept.after((group, seq), times(here, &job), after);
             let ended = Some(job.state).filter(|state| state.is_final() && items.is_empty());
             if !items.is_empty() || ended.is_some() || Instant::now() >= until {
@@ -174,6 +176,19 @@ impl Streams {
                 () = applied_more(&mut applied, PACE + PACE * waiting / 1_000) => {}
                 () = tokio::time::sleep_until(until.into()) => {}
             }
+        }
+    }
+
+    /// Resets steps that another lease did again without telling anything. Its worker does not know what earlier ones told.
+    fn reset_silent(&self, here: &Group, job: &Job) {
+        let (id, times) = ((here.replica.group, job.seq), times(here, job));
+        let done = self.kept.cut_short(id, times, job.lease_token).into_iter().filter_map(|step| {
+            let entry = view::entry(&*here.replica.state.read(), job.seq, &step)?;
+            matches!(entry.what, What::Value(_) | What::Artifact { .. }).then_some((step, entry.token))
+        });
+        let done: Vec<_> = done.collect();
+        if !done.is_empty() {
+            self.kept.done(id, times, done);
         }
     }
 

@@ -177,3 +177,38 @@ async fn a_workflow_counts_with_all_its_tasks_and_its_input_when_it_is_started_g
     assert_eq!(retry("quotas-second").await.code(), "rate_limited");
     retry("quotas-first").await.ok();
 }
+
+#[tokio::test]
+async fn children_that_a_run_has_are_not_charged_again() {
+    let job = json!({"queue": "quota-parents", "project_id": "parents"});
+    post("/api/v1/jobs", job.to_string()).await.ok();
+    let (id, run) = crate::runs::next("quota-parents").await;
+    let children = async |node: usize, keys: &[&str]| {
+        let jobs: Vec<_> = keys.iter().map(|key| json!({"key": key, "job": {"queue": "quota-children"}})).collect();
+        let body = json!({"lease_token": run["lease_token"], "jobs": jobs}).to_string();
+        call_at(nodes()[node], Method::POST, &format!("/api/v1/jobs/{id}/children"), &[], body).await
+    };
+    let workflow = async |node: usize, key: &str| {
+        let workflow = json!({"tasks": [{"id": "a", "queue": "quota-children"}]});
+        let body = json!({"lease_token": run["lease_token"], "key": key, "workflow": workflow}).to_string();
+        call_at(nodes()[node], Method::POST, &format!("/api/v1/jobs/{id}/workflows"), &[], body).await
+    };
+    quota("parents", json!({"jobs_max": 5})).await.ok();
+    children(0, &["a", "b"]).await.ok();
+    let first = workflow(0, "w").await.ok();
+    children(0, &["a", "b", "c"]).await.ok();
+    for node in 0..3 {
+        assert_eq!(children(node, &["a", "b", "c"]).await.ok()["jobs"][2]["duplicate"], true);
+        assert_eq!(workflow(node, "w").await.ok()["id"], first["id"]);
+    }
+    assert_eq!(children(0, &["a", "d", "e", "f"]).await.code(), "rate_limited");
+
+    // A hundred jobs use this rate up for minutes.
+    quota("parents", json!({"jobs_per_second": 1})).await.ok();
+    let many: Vec<String> = (0..100).map(|key| key.to_string()).collect();
+    let many: Vec<&str> = many.iter().map(String::as_str).collect();
+    children(0, &many).await.ok();
+    children(0, &many).await.ok();
+    workflow(0, "w").await.ok();
+    assert_eq!(workflow(0, "other").await.code(), "rate_limited");
+}

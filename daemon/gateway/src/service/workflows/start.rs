@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bravo_api::convert::reads::Freshness;
 use bravo_api::convert::workflows as convert;
 use bravo_api::json::RawJson;
-use bravo_api::template::written;
+use bravo_api::large::names_within;
+use bravo_api::template::{Compiled, written};
 use bravo_api::{FieldError, Rejection, proto, workflow as definition};
 use bravo_cluster::protocol::queries;
 use bravo_cluster::{Repeat, homes};
@@ -21,6 +22,7 @@ use crate::app::App;
 use crate::call::Call;
 use crate::depth;
 use crate::rate::Charged;
+use crate::service::large;
 use crate::service::quotas::{self, Added};
 use crate::service::reads::read as read_group;
 use crate::service::templates::{blocking, parts, ready};
@@ -74,11 +76,17 @@ pub(crate) fn metadata(request: &proto::StartWorkflowRequest) -> Result<Bytes, R
 }
 
 /// Charges a workflow's project for what comes of it.
-pub(crate) async fn charged(app: &App, new: NewWorkflow) -> Result<(Charged, NewWorkflow), Refusal> {
-    let NewWorkflow { project, input, plan, .. } = &new;
+async fn charged(app: &App, new: NewWorkflow) -> Result<(Charged, NewWorkflow), Refusal> {
+    let added = added_by(app, &new).await?;
+    Ok((quotas::take(app, [(&new.project, added)])?, new))
+}
+
+/// What a workflow adds to its project.
+pub(crate) async fn added_by(app: &App, new: &NewWorkflow) -> Result<Added, Refusal> {
+    let NewWorkflow { project, input, plan, .. } = new;
     let mut added = added(app, project, &plan.tasks, input.clone()).await?;
     added.bytes += input.len() as u64 + cost::bytes(plan.on_failure.as_deref());
-    Ok((quotas::take(app, [(project, added)])?, new))
+    Ok(added)
 }
 
 /// What comes of tasks and what they take, if their project has a quota: else nobody asks. What waits for people or
@@ -197,8 +205,18 @@ async fn make(app: &Arc<App>, call: &Call, request: proto::StartWorkflowRequest)
     let field = if at == "input" { "template" } else { "requirements.type" };
     let name = Name::parse(field, &name).map_err(|refusal| wrong(field, refusal.detail))?;
     let ready = ready(app, call, field, &name, template_version).await?;
-    let checked = ready.clone();
-    let (filled, errors) = blocking(move || checked.compiled.prepare(at, given)).await?;
+    let whole = match convert::project(&request.project_id) {
+        Ok(project) if at == "input" && ready.compiled.template.parameters.is_some() => {
+            large::whole(app, call, &project, &input).await?
+        }
+        _ => None,
+    };
+    let (checked, has_names) = (ready.clone(), !names_within(&input).is_empty());
+    let (filled, errors) = blocking(move || match given {
+        Some(given) if has_names => prepared_with_names(&checked.compiled, at, &given, whole),
+        given => Ok(checked.compiled.prepare(at, given)),
+    })
+    .await??;
     if !errors.is_empty() {
         return Err(Rejection::invalid(errors));
     }
@@ -210,6 +228,19 @@ async fn make(app: &Arc<App>, call: &Call, request: proto::StartWorkflowRequest)
         retention_ms: request.retention_ms.or(template.retention_ms),
         plan: ready.plan.clone(),
     })
+}
+
+/// An input that keeps its names of artifacts, and what is wrong with the `whole` that it stands for.
+fn prepared_with_names(
+    compiled: &Compiled,
+    at: &str,
+    given: &Value,
+    whole: Option<Bytes>,
+) -> Result<(Value, Vec<FieldError>), Rejection> {
+    let (mut filled, errors) = compiled.prepare(at, Some(given.clone()));
+    large::keep_names(&mut filled, given);
+    let Some(whole) = whole else { return Ok((filled, errors)) };
+    Ok((filled, compiled.prepare(at, Some(json("input", &whole)?)).1))
 }
 
 /// The template that requirements name, and the input that they are; members of `input` go over them.

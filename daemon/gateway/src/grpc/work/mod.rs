@@ -1,32 +1,22 @@
-//! `Work`: one worker's stream. Its credit stands in line at every queue that it serves.
-//!
-//! ```text
-//!   credit ──► reserve ──► window ──► lines at the queues' dispatchers
-//!                            ▲                    │ deliveries
-//!                            └──── sent ◄─────────┘──► the worker
-//! ```
-//!
-//! Only a window of the credit stands in line, so that a worker that does not read holds a bounded
-//! number of bytes here, however much it once granted.
+//! `Work`: one worker's stream. Jobs go out for its credit (`deliveries`), and what it says of them is handed in (`batches`,
+//! `calls`).
+
+mod batches;
+mod calls;
+mod deliveries;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bravo_api::convert::leases::{self, Item, Worker};
+use bravo_api::convert::leases::{self, Worker};
 use bravo_api::convert::runs;
 use bravo_api::problem::{named, status_of};
 use bravo_api::proto::{self, work_request::Message as Asked, work_response::Message as Said};
 use bravo_cluster::protocol::Delivery;
-use bravo_common::ids::partition_group;
 use bravo_model::{Code, Command, Name, Refusal};
-use bravo_services::dispatch::streams::{OpenStream, Unwanted};
-use bravo_services::dispatch::{Card, Described};
-use bravo_services::dispatch::{Credit, Dispatch, Profile, Undelivered, Waiter};
-use bravo_services::dispatch::{InLine, Sink};
-use futures_util::StreamExt;
-use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesUnordered;
+use bravo_services::dispatch::streams::OpenStream;
+use bravo_services::dispatch::{Card, Credit, Described, Dispatch, InLine, Profile, Undelivered};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
@@ -34,7 +24,8 @@ use tonic::{Status, Streaming};
 use crate::app::App;
 use crate::auth::KEY_EVERY;
 use crate::call::Call;
-use crate::service::{items, lease, readiness};
+use crate::service::readiness;
+use batches::{Batch, Batches};
 
 /// What goes to the worker.
 pub(super) type Answers = ReceiverStream<Result<proto::WorkResponse, Status>>;
@@ -45,12 +36,8 @@ const OUT_MAX: usize = 4;
 const UNREAD_MAX: Duration = Duration::from_secs(30);
 /// Longest wait for the hello.
 const HELLO_MAX: Duration = Duration::from_secs(10);
-/// Batches of acks, nacks and extensions that are under way.
-const BATCHES_MAX: usize = 32;
 /// Jobs that stand in line or on their way to the worker.
 const WINDOW_JOBS: u32 = 2_048;
-/// Payload bytes of them, by the size of the jobs that came lately.
-const WINDOW_BYTES: u64 = 16 << 20;
 
 /// Takes the hello and starts the stream's task.
 pub(super) async fn open(
@@ -93,37 +80,6 @@ impl From<Refusal> for End {
     }
 }
 
-/// What is said of a batch, and how many leases it ended.
-type Answered = BoxFuture<'static, (Said, u32)>;
-
-/// What a batch is answered with, and which of its items end leases.
-struct Batch<R> {
-    said: fn(u64, Vec<R>) -> Said,
-    has_ended: fn(&R) -> bool,
-}
-
-impl Batch<proto::ItemResult> {
-    const ENDS: Self =
-        Self { said: Self::results, has_ended: |result| result.code.is_empty() || is_lost(&result.code) };
-    const GOES_ON: Self = Self { said: Self::results, has_ended: |result| is_lost(&result.code) };
-
-    fn results(sequence: u64, results: Vec<proto::ItemResult>) -> Said {
-        Said::Results(proto::Results { sequence, results })
-    }
-}
-
-impl Batch<proto::RunResult> {
-    const RUNS: Self = Self {
-        said: |sequence, results| Said::RunResults(proto::RunBatchResults { sequence, results }),
-        has_ended: |result| result.parked || is_lost(&result.code),
-    };
-}
-
-/// Leases that were lost have ended too, whoever finds that out.
-fn is_lost(code: &str) -> bool {
-    ["lease_lost", "not_found"].contains(&code)
-}
-
 struct Session {
     app: Arc<App>,
     call: Call,
@@ -140,7 +96,7 @@ struct Session {
     sender: mpsc::Sender<Delivery>,
     deliveries: mpsc::Receiver<Delivery>,
     opened: OpenStream,
-    batches: FuturesUnordered<Answered>,
+    batches: Batches,
     /// Mean payload bytes of the jobs that came lately.
     job_bytes: u64,
     in_flight: u32,
@@ -169,6 +125,7 @@ impl Session {
             opened: app.dispatch.streams.open(id, call.caller.project.as_ref()),
             card,
             profile: Arc::new(profile),
+            batches: Batches::new(&app, &call),
             app,
             call,
             worker,
@@ -178,7 +135,6 @@ impl Session {
             credit: Credit::new(0),
             sender,
             deliveries,
-            batches: FuturesUnordered::new(),
             job_bytes: 0,
             farewells: VecDeque::new(),
         }
@@ -215,7 +171,7 @@ impl Session {
         let mut was_cut_off = false;
         while asking || !self.batches.is_empty() || !self.farewells.is_empty() {
             tokio::select! {
-                ask = asks.message(), if asking && self.batches.len() < BATCHES_MAX => match ask {
+                ask = asks.message(), if asking && self.batches.has_room() => match ask {
                     Ok(Some(ask)) => self.take(ask)?,
                     Ok(None) => {
                         asking = false;
@@ -259,20 +215,21 @@ impl Session {
                 self.stand_in_line();
             }
             Some(Asked::Ack(batch)) => {
-                self.batch(batch.sequence, leases::acks(batch.acks)?, Command::Ack, Batch::ENDS);
+                self.batches.add(batch.sequence, leases::acks(batch.acks)?, Command::Ack, Batch::ENDS);
             }
             Some(Asked::Nack(batch)) => {
-                self.batch(batch.sequence, leases::nacks(batch.nacks)?, Command::Nack, Batch::ENDS);
+                self.batches.add(batch.sequence, leases::nacks(batch.nacks)?, Command::Nack, Batch::ENDS);
             }
             Some(Asked::Extend(batch)) => {
-                self.batch(batch.sequence, leases::extends(batch.leases)?, Command::Extend, Batch::GOES_ON);
+                self.batches.add(batch.sequence, leases::extends(batch.leases)?, Command::Extend, Batch::GOES_ON);
             }
             Some(Asked::Journal(batch)) => {
-                self.batch(batch.sequence, runs::journals(batch.journals)?, Command::Journal, Batch::RUNS);
+                self.batches.add(batch.sequence, runs::journals(batch.journals)?, Command::Journal, Batch::JOURNALS);
             }
             Some(Asked::Park(batch)) => {
-                self.batch(batch.sequence, runs::parks(batch.parks)?, Command::Park, Batch::RUNS);
+                self.batches.add(batch.sequence, runs::parks(batch.parks)?, Command::Park, Batch::PARKS);
             }
+            Some(Asked::Call(call)) => self.batches.call(call),
             Some(Asked::Stop(stop)) => {
                 self.farewell(Said::Stopped(proto::Stopped {}));
                 if !stop.moves {
@@ -283,113 +240,6 @@ impl Session {
             None => return Err(Refusal::new(Code::InvalidArgument, "a message of a kind that is not known").into()),
         }
         self.report();
-        Ok(())
-    }
-
-    /// Hands a batch in.
-    fn batch<T: items::Part<Result: Send> + Send + 'static>(
-        &mut self,
-        sequence: u64,
-        items: Vec<Item<T>>,
-        command: impl Fn(Vec<T>) -> Command + Send + 'static,
-        kind: Batch<T::Result>,
-    ) {
-        let call = self.call.part(Duration::from_millis(self.app.limits.request_timeout_ms));
-        let (app, count) = (self.app.clone(), items.len());
-        self.batches.push(Box::pin(async move {
-            let answer = items::each(&app, &call, items, command, || [0; 16]).await;
-            let is_known = answer.is_ok();
-            let results = answer.unwrap_or_else(|refusal| vec![refusal.code.into(); count]);
-            let done = results.iter().filter(|result| is_known && (kind.has_ended)(result)).count();
-            ((kind.said)(sequence, results), u32::try_from(done).unwrap_or(u32::MAX))
-        }));
-    }
-
-    /// No more jobs; what is already leased for the worker still comes, then this is said.
-    fn farewell(&mut self, said: Said) {
-        self.credit.close();
-        self.reserve = 0;
-        self.farewells.push_back(said);
-        self.report();
-    }
-
-    /// The worker itself takes no more jobs, at whatever node.
-    fn leaves(&self) {
-        self.report();
-        self.app.dispatch.workers.leaves(&self.card);
-    }
-
-    /// What it has to do, and whether it takes more: now, or when it has done that.
-    fn report(&self) {
-        let takes = !self.credit.is_closed() && (self.reserve > 0 || self.exposed > 0 || self.in_flight > 0);
-        self.app.dispatch.workers.holds(&self.card, self.in_flight, takes);
-    }
-
-    async fn say_farewells(&mut self) -> Result<(), End> {
-        while !self.farewells.is_empty() && self.credit.asked() == 0 {
-            self.deliver_all().await?;
-            if let Some(said) = self.farewells.pop_front() {
-                self.say(said).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Moves credit from the reserve to the window, and waits at each queue where nobody waits for it.
-    fn stand_in_line(&mut self) {
-        let fit = WINDOW_BYTES.checked_div(self.job_bytes).unwrap_or(u64::MAX).clamp(8, WINDOW_JOBS.into());
-        let room = u32::try_from(fit).unwrap_or(WINDOW_JOBS).saturating_sub(self.exposed);
-        let more = self.reserve.min(room);
-        self.reserve -= more;
-        self.exposed += more;
-        self.credit.grant(more);
-        if self.credit.open() == 0 {
-            return;
-        }
-        for (queue, in_line) in &self.lines {
-            if in_line.step_in() {
-                let waiter = Waiter {
-                    card: self.card.clone(),
-                    profile: self.profile.clone(),
-                    is_sticky: true,
-                    lease_ms: self.worker.lease_ms,
-                    credit: self.credit.clone(),
-                    sink: Sink::Stream(self.sender.clone(), in_line.clone()),
-                };
-                self.app.dispatch.wait(queue, waiter);
-            }
-        }
-    }
-
-    /// Tells the worker what nobody wants any more, after the jobs themselves.
-    async fn cancel(&mut self, cancels: Vec<Unwanted>) -> Result<(), End> {
-        self.deliver_all().await?;
-        let leases = cancels.into_iter().map(|unwanted| leases::held(unwanted.job, unwanted.token)).collect();
-        self.say(Said::CancelRequested(proto::CancelRequested { leases })).await
-    }
-
-    async fn deliver_all(&mut self) -> Result<(), End> {
-        while let Ok(delivery) = self.deliveries.try_recv() {
-            self.deliver(delivery).await?;
-        }
-        Ok(())
-    }
-
-    async fn deliver(&mut self, delivery: Delivery) -> Result<(), End> {
-        let jobs = u32::try_from(delivery.jobs.len()).unwrap_or(u32::MAX);
-        let bytes: usize = delivery.jobs.iter().map(|(_, payload)| payload.bytes.len()).sum();
-        self.job_bytes = (self.job_bytes + bytes as u64 / u64::from(jobs.max(1))) / 2;
-        let leader = self.app.cluster.led_at(partition_group(delivery.partition));
-        let mut leased = Undelivered::new(&self.app.dispatch);
-        leased.add(delivery);
-        // The jobs are the worker's only when there is room for the message.
-        let Ok(Ok(room)) = tokio::time::timeout(UNREAD_MAX, self.out.reserve()).await else { return Err(End::Gone) };
-        let message = Said::Jobs(proto::Delivery { jobs: lease::taken(leased), leader });
-        room.send(Ok(proto::WorkResponse { message: Some(message) }));
-        self.exposed = self.exposed.saturating_sub(jobs);
-        self.in_flight = self.in_flight.saturating_add(jobs);
-        self.report();
-        self.stand_in_line();
         Ok(())
     }
 
