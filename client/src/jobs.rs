@@ -18,7 +18,14 @@ const IDEMPOTENCY_KEY_ROOM: usize = 64 << 10;
 impl Client {
     /// Takes in up to 1,000 jobs; all or none. Tries again under one idempotency key,
     /// which is made up if it is none. A full queue is waited for, up to the client's deadline; a producer does not.
-    pub async fn enqueue(&self, jobs: Vec<NewJob>, idempotency_key: Option<String>) -> Result<Vec<Enqueued>, Error> {
+    ///
+    /// A payload above 1 MiB is kept as an artifact of the job's project, so a caller whose key is for one project names that.
+    pub async fn enqueue(
+        &self,
+        mut jobs: Vec<NewJob>,
+        idempotency_key: Option<String>,
+    ) -> Result<Vec<Enqueued>, Error> {
+        self.fit_jobs(&mut jobs, idempotency_key.as_deref()).await?;
         let bytes: usize = jobs.iter().map(|job| job.0.encoded_len()).sum();
         if bytes > MESSAGE_BYTES_MAX - IDEMPOTENCY_KEY_ROOM {
             // No server would read it, nor say why.
@@ -34,20 +41,20 @@ impl Client {
         Ok(response.jobs.into_iter().map(Enqueued::from).collect())
     }
 
-    /// Reads one job.
+    /// Reads one job as it is stored: for a payload or result above 1 MiB see [`whole_job`](Self::whole_job).
     pub async fn job(&self, id: &str) -> Result<proto::Job, Error> {
         let request = proto::GetJobRequest { id: id.into(), read: None };
         self.call(request, Repeat::Always, |link, request| async move { link.jobs().get(request).await }).await
     }
 
-    /// Reads a job when it is final: `succeeded`, `dead` or `cancelled`. It is looked at ever less often, once a second
-    /// at last; for a bound put it into [`tokio::time::timeout`].
+    /// Reads a job when it is final: `succeeded`, `dead` or `cancelled`, with its result of any size. It is looked at ever less
+    /// often, once a second at last; for a bound put it into [`tokio::time::timeout`].
     pub async fn wait_job(&self, id: &str) -> Result<proto::Job, Error> {
         let mut pause = Duration::from_millis(20);
         loop {
             let job = self.job(id).await?;
             if convert::jobs::job_state(job.state).is_some_and(|state| state.is_final()) {
-                return Ok(job);
+                return self.with_whole_result(job).await;
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 3 / 2).min(Duration::from_secs(1));

@@ -8,12 +8,14 @@ use bytes::Bytes;
 use tonic::Streaming;
 
 use crate::client::Repeat;
+use crate::large::folder_of;
 use crate::net::Link;
 use crate::rest::encoded;
 use crate::{Client, Error};
 
 impl Client {
-    /// Starts a workflow. Tries again under one idempotency key, so that no second one is started.
+    /// Starts a workflow. Tries again under one idempotency key, so that no second one is started. Of an input above 1 MiB,
+    /// the largest members are kept as artifacts, which expressions can only hand on.
     pub async fn start_workflow(
         &self,
         mut request: proto::StartWorkflowRequest,
@@ -21,10 +23,12 @@ impl Client {
         if request.idempotency_key.is_empty() {
             request.idempotency_key = uuid::Uuid::new_v4().to_string();
         }
+        let folder = folder_of(&request.idempotency_key);
+        request.input = self.fit_members(&request.project_id, &folder, request.input).await?;
         self.call(request, Repeat::Always, |link, request| async move { link.workflows().start(request).await }).await
     }
 
-    /// Reads a workflow with its tasks.
+    /// Reads a workflow with its tasks as it is stored: for values above 1 MiB see [`whole_workflow`](Self::whole_workflow).
     pub async fn workflow(&self, id: &str) -> Result<proto::Workflow, Error> {
         let request = proto::GetWorkflowRequest { id: id.into(), read: None };
         self.call(request, Repeat::Always, |link, request| async move { link.workflows().get(request).await }).await
@@ -42,7 +46,7 @@ impl Client {
             }
             let workflow = self.workflow(id).await?;
             if convert::workflows::status(workflow.status).is_some_and(|status| status.is_final()) {
-                return Ok(workflow);
+                return self.with_whole_results(workflow).await;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
@@ -56,8 +60,10 @@ impl Client {
     /// Reads one task with its result. [`workflow`](Self::workflow) leaves results out that have more than 2.5 MiB together.
     pub async fn workflow_task(&self, id: &str, task_id: &str) -> Result<proto::Task, Error> {
         let request = proto::GetTaskRequest { id: id.into(), task_id: task_id.into(), read: None };
-        self.call(request, Repeat::Always, |link, request| async move { link.workflows().get_task(request).await })
-            .await
+        let send = |link: Link, request| async move { link.workflows().get_task(request).await };
+        let mut task = self.call(request, Repeat::Always, send).await?;
+        self.make_result_whole(id, &mut task.result).await?;
+        Ok(task)
     }
 
     /// Reads a page of the items of a task that is done for each item of a list.
@@ -103,8 +109,8 @@ impl Client {
         payload: impl Into<Bytes>,
     ) -> Result<proto::WorkflowStatusResponse, Error> {
         let idempotency_key = uuid::Uuid::new_v4().to_string();
-        let request =
-            proto::SignalWorkflowRequest { id: id.into(), name: name.into(), payload: payload.into(), idempotency_key };
+        let payload = self.fit_workflow_signal(id, &idempotency_key, payload.into()).await?;
+        let request = proto::SignalWorkflowRequest { id: id.into(), name: name.into(), payload, idempotency_key };
         self.call(request, Repeat::Always, |link, request| async move { link.workflows().signal(request).await }).await
     }
 

@@ -59,9 +59,30 @@ class Player:
         self._queues[job] = f"runs-{uuid.uuid4().hex}"
         return {"queue": self._queues[job]}
 
-    async def _enqueue(self, job: str, call: Call) -> None:
-        answer = await self._post("", {"jobs": [self._new(job) | call.get("fields", {})]})
-        self._jobs[job] = answer["jobs"][0]["id"]
+    async def _enqueue(self, job: str, call: Call) -> Any:
+        self._queues[job] = self._queues[call["beside"]] if "beside" in call else self._new(job)["queue"]
+        answer = await self._post("", {"jobs": [{"queue": self._queues[job]} | call.get("fields", {})]})
+        return self._name(job, answer["jobs"][0]["id"])
+
+    def _name(self, job: str, id: str) -> Call:
+        """Gives a job its name, and says whether it has had one."""
+        answer = {"duplicate": id in self._jobs.values()}
+        self._jobs[job] = id
+        return answer
+
+    async def _workflow(self, lease: str, call: Call) -> Any:
+        held, job = self._leases[lease], call["as"]
+        workflow = {"name": "script", "tasks": [{"id": "task"} | self._new(job)]}
+        child = {"lease_token": held["lease_token"], "key": call["key"], "workflow": workflow}
+        id = (await self._post(f"/{held['id']}/workflows", child))["id"]
+        if id.startswith("j"):
+            # In memory a job stands for it.
+            self._queues[job] = (await self._cluster.call("GET", f"{JOBS}/{id}"))["queue"]
+        return self._name(job, id)
+
+    async def _link(self, job: str, call: Call) -> Any:
+        of = f"signals/{call.pop('name')}" if "name" in call else "stream"
+        return {"expires": (await self._post(f"/{self._jobs[job]}/{of}/link", call)).get("expires_at") is not None}
 
     async def _leased(self, job: str, fields: Call, wait_ms: int) -> list[Call]:
         path = f"/api/v1/queues/{self._queues[job]}/lease"

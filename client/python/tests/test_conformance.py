@@ -21,6 +21,7 @@ SCRIPTS = {name: script for file in FILES for name, script in json.loads(file.re
 @pytest.mark.parametrize("name", SCRIPTS)
 async def test_the_cluster_in_memory_answers_as_the_scripts_say(name: str) -> None:
     memory = Memory()
+    memory.workflows.add("script")
 
     async def pass_time(ms: int) -> None:
         memory.jobs.pass_to(memory.jobs.now_ms + ms)

@@ -98,7 +98,8 @@ impl ProducerBuilder {
         let (inbox, entries) = mpsc::unbounded_channel();
         let most = u32::try_from((self.buffer_bytes / ROOM_UNIT).max(1)).unwrap_or(u32::MAX);
         drop(background::spawn(pump::Pump::new(self.client.nodes.clone(), self.options, entries).run()));
-        Producer { inbox, room: Arc::new(Semaphore::new(most as usize)), most, options: self.options }
+        let room = Arc::new(Semaphore::new(most as usize));
+        Producer { client: self.client.with_deadline(self.options.deadline), inbox, room, most, options: self.options }
     }
 }
 
@@ -106,6 +107,8 @@ impl ProducerBuilder {
 /// ends before: wait for [`flush`](Self::flush).
 #[derive(Clone)]
 pub struct Producer {
+    /// Keeps payloads above 1 MiB as artifacts.
+    client: Client,
     inbox: mpsc::UnboundedSender<Entry>,
     /// Bounds what waits and what is under way, by memory.
     room: Arc<Semaphore>,
@@ -122,7 +125,8 @@ impl Producer {
 
     /// Enqueues any number of jobs, in batches; returns when all are durable. After an error some
     /// of them may be.
-    pub async fn enqueue_many(&self, jobs: Vec<NewJob>) -> Result<Vec<Enqueued>, Error> {
+    pub async fn enqueue_many(&self, mut jobs: Vec<NewJob>) -> Result<Vec<Enqueued>, Error> {
+        self.client.fit_jobs(&mut jobs, None).await?;
         let mut enqueued = Vec::with_capacity(jobs.len());
         let mut pending = Vec::new();
         let (mut chunk, mut bytes) = (Vec::new(), 0);
@@ -145,15 +149,15 @@ impl Producer {
         Ok(enqueued)
     }
 
-    /// Hands over the jobs of at most one batch, which stay together; waits for room only. What
-    /// becomes of them is told by [`Pending`].
-    pub async fn submit(&self, jobs: Vec<NewJob>) -> Result<Pending, Error> {
-        let sizes = jobs.iter().map(|job| job.0.encoded_len());
-        let bytes: usize = sizes.sum();
+    /// Hands over the jobs of at most one batch, which stay together; waits for room only, and until payloads above 1 MiB are
+    /// stored. What becomes of them is told by [`Pending`].
+    pub async fn submit(&self, mut jobs: Vec<NewJob>) -> Result<Pending, Error> {
         if jobs.is_empty() || jobs.len() > self.options.batch_jobs {
             let detail = format!("jobs: 1 to {}, these are {}", self.options.batch_jobs, jobs.len());
             return Err(Error::Refused(Refusal::new(Code::InvalidArgument, detail)));
         }
+        self.client.fit_jobs(&mut jobs, None).await?;
+        let bytes: usize = jobs.iter().map(|job| job.0.encoded_len()).sum();
         if bytes > self.options.batch_bytes {
             let detail = format!("jobs: {bytes} bytes, at most {} go together", self.options.batch_bytes);
             return Err(Error::Refused(Refusal::new(Code::PayloadTooLarge, detail)));

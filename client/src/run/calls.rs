@@ -45,7 +45,8 @@ impl Client {
         self.call(request, Repeat::Always, send).await.map(drop)
     }
 
-    /// Tells a run something that it waits for, or will, as JSON text of up to 256 KiB: the answer to a question, too.
+    /// Tells a run something that it waits for, or will, as JSON text: the answer to a question, too. Above 256 KiB it is
+    /// kept as an artifact.
     pub async fn signal_run(
         &self,
         id: &str,
@@ -55,7 +56,7 @@ impl Client {
         let request = proto::SignalRunRequest {
             id: id.into(),
             name: name.into(),
-            payload: payload.into(),
+            payload: self.fit_signal(id, payload.into()).await?,
             idempotency_key: uuid::Uuid::new_v4().to_string(),
         };
         self.call(request, Repeat::Always, |link, request| async move { link.runs().signal(request).await }).await

@@ -94,12 +94,16 @@ impl Inner {
 
     async fn send(&self, children: &Children, key: String, child: NewChild, detached: bool) -> Result<String, Error> {
         let client = &self.exchange.client;
+        let path = || self.path(&format!("{key}/~arguments"));
         match child {
             NewChild::Job(mut job) => {
-                client.fit_payload(self.job.project(), || self.path(&format!("{key}/~arguments")), &mut job).await?;
+                if let Some(payload) = &mut job.payload {
+                    client.fit(self.job.project(), |_| path(), payload).await?;
+                }
                 children.batch.send(proto::NewChild { key, detached, job: Some(job) }).await
             }
-            NewChild::Workflow(workflow) => {
+            NewChild::Workflow(mut workflow) => {
+                workflow.input = client.fit_members(self.job.project(), &path(), workflow.input).await?;
                 let (id, lease_token, workflow) = (self.job.id().to_owned(), self.job.lease_token(), Some(workflow));
                 let request = proto::SpawnWorkflowRequest { id, lease_token, key: key.clone(), detached, workflow };
                 let id = client.spawn_workflow(request).await?.id;

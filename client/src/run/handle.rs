@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::RunStream;
+use super::value::parsed;
 use crate::client::Repeat;
 use crate::job::millis;
 use crate::net::Link;
@@ -16,8 +17,6 @@ use crate::{Client, Error, NewJob};
 
 /// How long a node may hold a question for the end of a run.
 const WAIT: Duration = Duration::from_secs(10);
-/// The project of a job that names none.
-const PROJECT: &str = "default";
 
 /// A handle to a run, or to any other job; cheap to clone.
 #[derive(Clone)]
@@ -51,11 +50,9 @@ impl Client {
         self.start_job(NewJob::new(queue).json_text(text)).await
     }
 
-    /// The same for a job with options. JSON above 1 MiB is kept as an artifact of the job's project, so a caller whose key
+    /// The same for a job with options. A payload above 1 MiB is kept as an artifact of the job's project, so a caller whose key
     /// is for one project names that one.
-    pub async fn start_job(&self, mut job: NewJob) -> Result<Run, Error> {
-        let project = if job.0.project_id.is_empty() { PROJECT.to_owned() } else { job.0.project_id.clone() };
-        self.fit_payload(&project, || format!("arguments/{}", uuid::Uuid::new_v4()), &mut job.0).await?;
+    pub async fn start_job(&self, job: NewJob) -> Result<Run, Error> {
         let jobs = self.enqueue(vec![job], None).await?;
         let job = jobs.into_iter().next().ok_or_else(|| Error::Broken("the answer has no job".into()))?;
         Ok(self.run(job.id))
@@ -78,9 +75,10 @@ impl Run {
         let job = self.end().await?;
         match proto::JobState::from(job.state.0) {
             proto::JobState::Succeeded => {
-                let text = job.result.map_or_else(|| "null".into(), |result| result.0);
-                let text = self.client.whole(&job.project_id, text).await?;
-                serde_json::from_slice(&text).map_err(|error| RunError::Unexpected(error.to_string()))
+                let data = job.result.map_or_else(|| "null".into(), |result| result.0);
+                let mut result = proto::Payload { data, json: true };
+                self.client.make_whole(&job.project_id, job.workflow_id.is_some(), &mut result).await?;
+                parsed(&result).map_err(RunError::Unexpected)
             }
             proto::JobState::Cancelled => Err(RunError::Cancelled),
             _ => Err(RunError::Dead(job.error.unwrap_or_default())),

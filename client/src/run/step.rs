@@ -163,6 +163,7 @@ async fn attempt<T: Serialize>(
     timeout: Option<Duration>,
 ) -> Result<Vec<u8>, Failure> {
     let scope = Scope { step: place.key.clone(), attempt: run.state.lock().begin(&place.key) };
+    run.told.begin(&scope);
     let _attempt = Attempt { run, step: &place.key };
     let work = SCOPE.scope(scope.clone(), SCOPE.sync_scope(scope, work));
     let value = match timeout {

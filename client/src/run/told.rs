@@ -43,6 +43,15 @@ impl Told {
         Self { client: client.clone(), job: job.clone(), events: Mutex::default(), sent: Notify::new() }
     }
 
+    /// An attempt of a step begins. What the one before it told does not count, even if this one tells nothing.
+    pub(super) fn begin(self: &Arc<Self>, Scope { step, attempt }: &Scope) {
+        let mut events = self.events.lock();
+        if let Some(last) = events.attempts.get_mut(step) {
+            *last = *attempt;
+            self.add(&mut events, step.clone(), What::Reset(true));
+        }
+    }
+
     /// Sends JSON soon. Each attempt begins with a word that what came before it does not count.
     pub(super) async fn tell(self: &Arc<Self>, Scope { step, attempt }: Scope, text: Bytes) {
         // The cluster takes no event without a step, so the run's own code goes by the name of its queue.
@@ -50,12 +59,9 @@ impl Told {
         {
             let mut events = self.events.lock();
             if events.attempts.insert(step.clone(), attempt) != Some(attempt) {
-                events.waiting.push(proto::Emitted { step: step.clone(), what: Some(What::Reset(true)) });
+                self.add(&mut events, step.clone(), What::Reset(true));
             }
-            events.waiting.push(proto::Emitted { step, what: Some(What::Data(text)) });
-            if !std::mem::replace(&mut events.is_sending, true) {
-                background::spawn(self.clone().send());
-            }
+            self.add(&mut events, step, What::Data(text));
         }
         self.until(|events| events.waiting.len() < AHEAD_MAX).await;
     }
@@ -63,6 +69,13 @@ impl Told {
     /// Returns when all is sent, or soon.
     pub(super) async fn end(&self) {
         drop(tokio::time::timeout(LAST, self.until(|events| !events.is_sending)).await);
+    }
+
+    fn add(self: &Arc<Self>, events: &mut Events, step: String, what: What) {
+        events.waiting.push(proto::Emitted { step, what: Some(what) });
+        if !std::mem::replace(&mut events.is_sending, true) {
+            background::spawn(self.clone().send());
+        }
     }
 
     async fn until(&self, is_so: impl Fn(&Events) -> bool) {

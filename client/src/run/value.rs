@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bravo_api::large::{Kept, named_signal};
 use bravo_api::proto;
 use bytes::Bytes;
 use proto::journal_entry::What;
@@ -63,8 +64,18 @@ impl Inner {
 
     /// What a child gave. It keeps a large result as an artifact, and the journal has only the name then.
     pub(super) async fn result<T: DeserializeOwned>(&self, mut entry: proto::JournalEntry) -> Result<T, Failure> {
-        if let Some(What::Value(proto::Payload { data, json: true })) = &mut entry.what {
-            *data = self.exchange.client.whole(self.job.project(), data.clone()).await?;
+        if let Some(What::Value(result)) = &mut entry.what {
+            self.exchange.client.make_whole(self.job.project(), false, result).await?;
+        }
+        self.value(entry).await
+    }
+
+    /// The same for a signal.
+    pub(super) async fn signal<T: DeserializeOwned>(&self, mut entry: proto::JournalEntry) -> Result<T, Failure> {
+        if let Some(What::Value(signal)) = &entry.what
+            && let Some(Kept { path, version, .. }) = named_signal(self.job.id(), &signal.data)
+        {
+            entry.what = Some(What::Artifact(proto::KeptValue { path, version }));
         }
         self.value(entry).await
     }
@@ -74,7 +85,8 @@ impl Inner {
         let key = entry.key.clone();
         let mut results: BTreeMap<String, Box<RawValue>> = self.value(entry).await?;
         for result in results.values_mut() {
-            let text = self.exchange.client.whole(self.job.project(), result.get().to_owned().into()).await?;
+            let mut text = Bytes::from(result.get().to_owned());
+            self.exchange.client.make_json_whole(self.job.project(), &mut text).await?;
             *result = serde_json::from_slice(&text).map_err(|error| unreadable(&key, &error))?;
         }
         serde_json::from_slice(&serde_json::to_vec(&results)?).map_err(|error| unreadable(&key, &error))
@@ -82,26 +94,33 @@ impl Inner {
 
     /// What an entry stands for.
     pub(super) async fn value<T: DeserializeOwned>(&self, entry: proto::JournalEntry) -> Result<T, Failure> {
-        let text = match entry.what {
+        let json = |data| proto::Payload { data, json: true };
+        let payload = match entry.what {
             Some(What::Error(text)) => return Err(failure(&text)),
-            Some(What::Value(proto::Payload { data, json: false })) => {
-                // Children in other languages may give bytes.
-                return T::deserialize(SeqDeserializer::<_, Unreadable>::new(data.iter().copied()))
-                    .map_err(|error| unreadable(&entry.key, &error));
+            Some(What::Value(payload)) => payload,
+            Some(What::Artifact(kept)) => {
+                json(self.exchange.client.load(self.job.project(), &kept.path, kept.version).await?)
             }
-            Some(What::Value(payload)) => payload.data,
-            Some(What::Artifact(kept)) => self.exchange.client.load(self.job.project(), &kept).await?,
-            Some(What::Began(_) | What::TimedOut(_)) | None => Bytes::from_static(b"null"),
+            Some(What::Began(_) | What::TimedOut(_)) | None => json(Bytes::from_static(b"null")),
         };
-        serde_json::from_slice(&text).map_err(|error| unreadable(&entry.key, &error))
+        parsed(&payload).map_err(|error| unreadable(&entry.key, &error))
     }
+}
+
+/// A value as the code expects it, or why it is none such. Plain handlers may give bytes.
+pub(super) fn parsed<T: DeserializeOwned>(payload: &proto::Payload) -> Result<T, String> {
+    if payload.json {
+        return serde_json::from_slice(&payload.data).map_err(|error| error.to_string());
+    }
+    T::deserialize(SeqDeserializer::<_, Unreadable>::new(payload.data.iter().copied()))
+        .map_err(|error| error.to_string())
 }
 
 impl RunContext {
     /// The payload as the argument of the run's function. Other languages send a list of arguments.
     pub(crate) async fn argument<T: DeserializeOwned>(&self) -> Result<T, Failure> {
         let Inner { job, exchange, .. } = &*self.0;
-        let text = exchange.client.whole(job.project(), job.shared_payload()).await?;
+        let text = job.whole_payload(&exchange.client).await?.data;
         let argument = serde_json::from_slice(&text).or_else(|error| {
             match serde_json::from_slice::<[serde_json::Value; 1]>(&text) {
                 Ok([argument]) => serde_json::from_value(argument),
@@ -114,8 +133,10 @@ impl RunContext {
     /// What the job has of the JSON that the run's function returned.
     pub(crate) async fn output(&self, text: Vec<u8>) -> Result<Output, Failure> {
         let Inner { job, exchange, .. } = &*self.0;
-        let path = || format!("runs/{}/result", job.id());
-        Ok(Output::json_text(exchange.client.fitted(job.project(), path, text.into()).await?))
+        let mut result = proto::Payload { data: text.into(), json: true };
+        // In a workflow too it is one artifact: earlier libraries that read it look for no names within.
+        exchange.client.fit(job.project(), |_| format!("runs/{}/result", job.id()), &mut result).await?;
+        Ok(Output::json_text(result.data))
     }
 }
 

@@ -105,7 +105,7 @@ pub(super) fn waited<'a, T: DeserializeOwned + Send + 'a>(
         }
         let end = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let entry = run.wait(&key, Expected { wait, end }).await;
-        run.value(entry).await
+        run.signal(entry).await
     };
     Call::new(run, place, work.boxed())
 }

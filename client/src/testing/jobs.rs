@@ -5,8 +5,11 @@ use std::time::Duration;
 use bravo_api::convert::{jobs, leases, reads};
 use bravo_api::problem::status_of;
 use bravo_api::proto;
+use bravo_api::proto::enqueue_result::Outcome;
 use bravo_api::proto::jobs_server::Jobs;
-use bravo_model::{Command, Reply, view};
+use bravo_model::{Code, Command, Refusal, Reply, view};
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, TryStreamExt};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -27,24 +30,37 @@ pub(super) fn item(reply: Reply) -> Option<proto::ItemResult> {
     }
 }
 
+impl Node {
+    fn take_in(&self, jobs: Vec<proto::NewJob>) -> Result<proto::EnqueueResponse, Refusal> {
+        match self.ask(Command::Enqueue(jobs::new_jobs(jobs)?))? {
+            Reply::Enqueued(jobs) => {
+                Ok(proto::EnqueueResponse { jobs: jobs.into_iter().map(|job| jobs::enqueued(0, job)).collect() })
+            }
+            reply => Err(Refusal::new(Code::Internal, wrong(&reply).message())),
+        }
+    }
+}
+
 #[tonic::async_trait]
 impl Jobs for Node {
-    type EnqueueStreamStream = ReceiverStream<Result<proto::EnqueueResult, Status>>;
+    type EnqueueStreamStream = BoxStream<'static, Result<proto::EnqueueResult, Status>>;
     type WorkStream = ReceiverStream<Result<proto::WorkResponse, Status>>;
 
     async fn enqueue(&self, request: Request<proto::EnqueueRequest>) -> Answered<proto::EnqueueResponse> {
-        let jobs = jobs::new_jobs(request.into_inner().jobs).map_err(status_of)?;
-        match self.ask(Command::Enqueue(jobs)).map_err(status_of)? {
-            Reply::Enqueued(jobs) => {
-                let jobs = jobs.into_iter().map(|job| jobs::enqueued(0, job)).collect();
-                Ok(Response::new(proto::EnqueueResponse { jobs }))
-            }
-            reply => Err(wrong(&reply)),
-        }
+        self.take_in(request.into_inner().jobs).map(Response::new).map_err(status_of)
     }
 
-    async fn enqueue_stream(&self, _: Request<Streaming<proto::EnqueueBatch>>) -> Answered<Self::EnqueueStreamStream> {
-        Err(Status::unimplemented("a cluster in memory takes jobs by unary calls: Client::enqueue"))
+    async fn enqueue_stream(
+        &self,
+        request: Request<Streaming<proto::EnqueueBatch>>,
+    ) -> Answered<Self::EnqueueStreamStream> {
+        let node = self.clone();
+        let answers = request.into_inner().map_ok(move |batch| {
+            let outcome =
+                node.take_in(batch.jobs).map_or_else(|refusal| Outcome::Problem(refusal.into()), Outcome::Enqueued);
+            proto::EnqueueResult { id: batch.id, outcome: Some(outcome), ..Default::default() }
+        });
+        Ok(Response::new(answers.boxed()))
     }
 
     async fn lease(&self, request: Request<proto::LeaseRequest>) -> Answered<proto::LeaseResponse> {

@@ -75,7 +75,9 @@ async fn answer(memory: Arc<Memory>, request: Request<Body>) -> Result<Response<
         (Method::PUT, ["artifacts", project, ..]) => {
             let mut state = memory.state.lock();
             let versions = state.artifacts.entry(path.clone()).or_default();
-            versions.push(body.clone());
+            if versions.last() != Some(&body) {
+                versions.push(body.clone());
+            }
             json(&serde_json::json!({
                 "project_id": project, "path": segments[2..].join("/"), "version": versions.len(), "size": body.len(),
                 "etag": format!("\"{}\"", versions.len()), "blake3": blake3::hash(&body).to_string(),

@@ -1,7 +1,7 @@
 //! What a handler gets, and what it gives back.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bravo_api::proto;
 use bytes::Bytes;
@@ -22,6 +22,8 @@ pub struct JobContext {
 #[derive(Debug)]
 struct Inner {
     job: proto::LeasedJob,
+    /// What the payload stands for, once that is read.
+    whole: OnceLock<proto::Payload>,
     /// What came of it with the lease, until somebody reads it.
     journal: Mutex<Option<proto::JournalPart>>,
     cancel: CancellationToken,
@@ -41,6 +43,7 @@ impl JobContext {
         let inner = Inner {
             journal: Mutex::new(job.journal.take()),
             job,
+            whole: OnceLock::new(),
             cancel: CancellationToken::new(),
             lost: CancellationToken::new(),
             leaving: AtomicBool::new(false),
@@ -134,14 +137,14 @@ impl JobContext {
         self.inner.job.workflow_id.as_deref()
     }
 
-    /// The payload as it was sent.
+    /// The payload as it was sent, of any size.
     pub fn payload(&self) -> &[u8] {
-        self.inner.job.payload.as_ref().map_or(b"null", |payload| &payload.data)
+        self.sent().map_or(b"null", |payload| &payload.data)
     }
 
     /// Whether the payload is JSON text.
     pub fn is_json(&self) -> bool {
-        self.inner.job.payload.as_ref().is_none_or(|payload| payload.json)
+        self.sent().is_none_or(|payload| payload.json)
     }
 
     /// The payload as what it is in JSON.
@@ -149,9 +152,19 @@ impl JobContext {
         serde_json::from_slice(self.payload())
     }
 
-    /// The payload without a copy.
-    pub(crate) fn shared_payload(&self) -> Bytes {
-        self.inner.job.payload.as_ref().map_or(Bytes::from_static(b"null"), |payload| payload.data.clone())
+    fn sent(&self) -> Option<&proto::Payload> {
+        self.inner.whole.get().or(self.inner.job.payload.as_ref())
+    }
+
+    /// Reads the artifacts that the payload has names of, once; gives it without a copy.
+    pub(crate) async fn whole_payload(&self, client: &Client) -> Result<proto::Payload, Error> {
+        if let Some(whole) = self.inner.whole.get() {
+            return Ok(whole.clone());
+        }
+        let null = || proto::Payload { data: Bytes::from_static(b"null"), json: true };
+        let mut payload = self.inner.job.payload.clone().unwrap_or_else(null);
+        client.make_whole(self.project(), self.workflow().is_some(), &mut payload).await?;
+        Ok(self.inner.whole.get_or_init(|| payload).clone())
     }
 
     /// The metadata: a JSON object as text, as it was sent; empty if there is none.
@@ -262,7 +275,7 @@ impl JobContext {
     }
 }
 
-/// What a finished job leaves: a result, or nothing.
+/// What a finished job leaves: a result of any size, or nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Output(pub(super) Option<Payload>);
 

@@ -264,7 +264,7 @@ impl WorkerBuilder {
         }
         let (stop, stopped) = oneshot::channel::<()>();
         let exchange = Exchange::new(&self.client, self.config.hold, self.config.replays);
-        let handler = handler_of(self.tasks, exchange, handler);
+        let handler = handler_of(self.tasks, exchange, self.client.clone(), handler);
         let runtime = runtime::Runtime::new(self.client.nodes.clone(), self.config, handler);
         let work = background::spawn(runtime.run(async move { drop(stopped.await) }));
         let mut work = AbortOnDropHandle::new(work);
@@ -280,20 +280,34 @@ impl WorkerBuilder {
 }
 
 /// Does each job by its queue's task, if there is one.
-fn handler_of<F, R>(tasks: BTreeMap<String, Task>, exchange: Exchange, handler: F) -> Handler
+fn handler_of<F, R>(tasks: BTreeMap<String, Task>, exchange: Exchange, client: Client, handler: F) -> Handler
 where
     F: Fn(JobContext) -> R + Send + Sync + 'static,
     R: Future<Output = Result<Output, Failure>> + Send + 'static,
 {
-    if tasks.is_empty() {
-        return Arc::new(move |job| handler(job).map(Ended::Done).boxed());
-    }
+    let plain = Arc::new((client, handler));
     let exchange = Arc::new(exchange);
     Arc::new(move |job| match tasks.get(job.queue()) {
         Some(task) => {
             let (exchange, task) = (exchange.clone(), task.clone());
             async move { execute(job, exchange, &task).await }.boxed()
         }
-        None => handler(job).map(Ended::Done).boxed(),
+        None => {
+            let plain = plain.clone();
+            async move { Ended::Done(handled(&plain.0, &plain.1, job).await) }.boxed()
+        }
     })
+}
+
+/// Calls a plain handler, which does not notice that payloads and results above 1 MiB are artifacts.
+async fn handled<F, R>(client: &Client, handler: &F, job: JobContext) -> Result<Output, Failure>
+where
+    F: Fn(JobContext) -> R,
+    R: Future<Output = Result<Output, Failure>>,
+{
+    job.whole_payload(client).await.map_err(|error| Failure::new(format!("the payload: {error}")))?;
+    let Output(Some(result)) = handler(job.clone()).await? else { return Ok(Output::none()) };
+    let mut result = bravo_api::proto::Payload { data: result.data, json: result.json };
+    client.fit_result(&job, &mut result).await.map_err(|error| Failure::new(format!("the result: {error}")))?;
+    Ok(if result.json { Output::json_text(result.data) } else { Output::bytes(result.data) })
 }

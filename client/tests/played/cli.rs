@@ -209,7 +209,7 @@ async fn a_command_gets_the_payload_and_gives_the_result() {
     let mut node = Node::start().await;
     let command = "read n; echo \"oops $n\" >&2; case $n in 1) echo '{\"a\": 1}';; 2) echo plain;; 3) exit 7;; \
                    4) echo \"$BRAVO_JOB_ID $BRAVO_LEASE_TOKEN $BRAVO_ATTEMPT $BRAVO_QUEUE\";; \
-                   5) head -c 2000000 /dev/zero; sleep 600;; 6) kill -9 $$;; 7) sleep 60 & echo left;; esac";
+                   5) head -c 270000000 /dev/zero; sleep 600;; 6) kill -9 $$;; 7) sleep 60 & echo left;; esac";
     let (child, mut stream) = worker(&mut node, &["--concurrency", "8", "--exec", command]).await;
     stream.push((1..=8).map(|number| job(number, 30_000)).collect());
     let (mut acks, mut nacks) = (Vec::new(), Vec::new());
@@ -237,7 +237,7 @@ async fn a_command_gets_the_payload_and_gives_the_result() {
     assert_eq!(result("j0-8"), None);
     let error = |id: &str| nacks.iter().find(|nack| nack.id == id).unwrap().error.clone().unwrap();
     assert_eq!(error("j0-3"), "exit status: 7: oops 3");
-    assert!(error("j0-5").starts_with("stdout has more than 1 MiB"), "{}", error("j0-5"));
+    assert!(error("j0-5").starts_with("stdout has more than 256 MiB"), "{}", error("j0-5"));
     assert!(error("j0-6").starts_with("signal: 9"), "{}", error("j0-6"));
     signal(&child);
     end(&mut stream).await;

@@ -8,7 +8,7 @@ use bravo_api::json::{EntryAnswer, JobAnswer, JournalAnswer, QuestionListAnswer,
 use bravo_api::proto::journal_entry::What;
 use bravo_api::proto::wait::{End, On};
 use bravo_client::testing::TestCluster;
-use bravo_client::{Client, Emitted, Error, NewJob, Refusal, proto};
+use bravo_client::{Client, Emitted, Error, NewJob, NewWorkflow, Refusal, proto};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
@@ -53,6 +53,11 @@ fn new_queue() -> String {
 
 fn new_job(queue: &str, fields: &Value) -> NewJob {
     let job = NewJob::new(queue).json(&fields["payload"]).unwrap();
+    let job = match fields["unique_key"].as_str() {
+        Some(key) if fields["unique_while_kept"] == true => job.run_key(key),
+        Some(key) => job.unique_key(key),
+        None => job,
+    };
     match fields["max_attempts"].as_u64() {
         Some(attempts) => job.max_attempts(attempts.try_into().unwrap()),
         None => job,
@@ -133,6 +138,13 @@ impl Player<'_> {
         &self.jobs[name.as_str().unwrap()].1
     }
 
+    /// Gives a job its name; says whether it has had one.
+    fn name(&mut self, name: &Value, queue: String, id: String) -> Value {
+        let duplicate = self.jobs.values().any(|(_, known)| *known == id);
+        self.jobs.insert(name.as_str().unwrap().into(), (queue, id));
+        json!({ "duplicate": duplicate })
+    }
+
     async fn leased(&self, job: &Value, lease_ms: u64, wait: Duration) -> Result<Vec<proto::LeasedJob>, Error> {
         let queue = &self.jobs[job.as_str().unwrap()].0;
         self.client.lease(queue, "player", 1, wait, Some(Duration::from_millis(lease_ms))).await
@@ -141,10 +153,9 @@ impl Player<'_> {
     async fn make(&mut self, call: &Value) -> Result<Value, Error> {
         let has = |name: &str| call.get(name);
         if let Some(job) = has("enqueue") {
-            let queue = new_queue();
+            let queue = call["beside"].as_str().map_or_else(new_queue, |other| self.jobs[other].0.clone());
             let jobs = self.client.enqueue(vec![new_job(&queue, &call["fields"])], None).await?;
-            self.jobs.insert(job.as_str().unwrap().into(), (queue, jobs[0].id.to_string()));
-            return Ok(Value::Null);
+            return Ok(self.name(job, queue, jobs[0].id.to_string()));
         }
         if let Some(job) = has("lease") {
             let lease_ms = call["lease_ms"].as_u64().unwrap_or(30_000);
@@ -209,6 +220,13 @@ impl Player<'_> {
             self.client.nack(vec![proto::Nack { id, lease_token, error, retry_in_ms, dead, release }]).await?
         } else if let Some(lease) = has("children") {
             return self.spawn(self.lease(lease), call).await;
+        } else if let Some(lease) = has("workflow") {
+            let ((id, lease_token), queue) = (self.lease(lease), new_queue());
+            let workflow = Some(NewWorkflow::tasks("script", &json!([{ "id": "task", "queue": queue }]))?.into());
+            let child =
+                proto::SpawnWorkflowRequest { id, lease_token, key: text(call, "key"), detached: false, workflow };
+            let id = self.client.spawn_workflow(child).await?.id;
+            return Ok(self.name(&call["as"], queue, id));
         } else {
             return self.call(call).await;
         };
@@ -247,6 +265,13 @@ impl Player<'_> {
             };
         } else if let Some(job) = has("read") {
             return Ok(serde_json::to_value(JobAnswer::from(self.client.wait_job(self.id(job)).await?)).unwrap());
+        } else if let Some(job) = has("link") {
+            let (run, ttl) = (self.client.run(self.id(job)), call["ttl_ms"].as_u64().map(Duration::from_millis));
+            let link = match call["name"].as_str() {
+                Some(name) => run.answer_link(name, ttl).await?,
+                None => run.stream_link(ttl).await?,
+            };
+            return Ok(json!({ "expires": link.expires_at.is_some() }));
         } else if let Some(job) = has("stream") {
             return self.watched(self.id(job)).await;
         } else if let Some(job) = has("questions") {

@@ -63,3 +63,16 @@ async fn a_run_key_names_its_run_also_after_the_end() {
     assert_eq!(start("a").await, first);
     assert_ne!(start("b").await, first);
 }
+
+#[tokio::test]
+async fn what_a_run_emits_is_followed_to_its_end() {
+    let cluster = TestCluster::start().await.unwrap();
+    let write = |run: RunContext, (): ()| async move {
+        run.step("draft", &(), || run.emit("tea")).await?;
+        Err::<(), _>(Failure::new("no").dead())
+    };
+    cluster.work(Worker::tasks(cluster.client()).task("write", write));
+    let id = cluster.client().start("write", &()).await.unwrap().id().to_owned();
+    let followed = said(&cluster, &format!("run follow {id} --stream")).await.unwrap_err();
+    assert_eq!(followed, format!("1 draft  begins\ndraft  \"tea\"\nbravo: run {id} is dead: no\n"));
+}

@@ -92,3 +92,24 @@ async fn a_task_is_registered_only_with_the_schema_of_an_object() {
     let refused = cluster.client().register("greet", "Greets", &json!({ "type": "string" })).await;
     assert!(matches!(refused, Err(Error::Invalid(_))), "{refused:?}");
 }
+
+#[tokio::test]
+async fn an_attempt_that_emits_nothing_resets_what_the_one_before_it_emitted() {
+    static TRIES: AtomicU32 = AtomicU32::new(0);
+    let cluster = TestCluster::start().await.unwrap();
+    let write = |run: RunContext, (): ()| async move {
+        let draft = || async {
+            if TRIES.fetch_add(1, Ordering::Relaxed) > 0 {
+                return Ok(());
+            }
+            run.emit("te").await?;
+            Err(Failure::new("cut off").retry_in(Duration::ZERO))
+        };
+        run.step("draft", &(), draft).retries(1).await
+    };
+    cluster.work(Worker::tasks(cluster.client()).task("write", write));
+    let run = cluster.client().start("write", &()).await.unwrap();
+    within(run.result::<()>()).await.unwrap();
+    let resets: Vec<bool> = cluster.told(&run).iter().map(|event| event["reset"] == true).collect();
+    assert_eq!(resets, [true, false, true]);
+}

@@ -39,7 +39,7 @@ export interface CallOptions {
 }
 
 /** What a call makes of its answer. */
-type Reader<T> = (text: string, headers: Headers) => T;
+type Reader<T> = (content: Buffer, headers: Headers) => T;
 
 /** The cluster, as seen through any of its nodes. */
 export class Api {
@@ -58,12 +58,12 @@ export class Api {
     }
 
     /** The answer as it is. */
-    async text(path: string): Promise<string> {
-        return this.#call("GET", path, undefined, {}, (text) => text);
+    async content(path: string): Promise<Buffer> {
+        return this.#call("GET", path, undefined, {}, (content) => content);
     }
 
     /** Stores JSON under a path. */
-    async put<T>(path: string, json: string, read: (text: string, headers: Headers) => T): Promise<T> {
+    async put<T>(path: string, json: string, read: Reader<T>): Promise<T> {
         return this.#call("PUT", path, json, {}, read);
     }
 
@@ -106,7 +106,7 @@ export class Api {
         path: string,
         body: string | undefined,
         options: CallOptions,
-        read: Reader<T> = (text) => JSON.parse(text) as T,
+        read: Reader<T> = (content) => JSON.parse(content.toString()) as T,
     ): Promise<T> {
         const until = Date.now() + (options.patienceMs ?? PATIENCE_MS);
         for (let pauseMs = PAUSE_MS.first; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS.longest)) {
@@ -163,9 +163,9 @@ export class Api {
             const call = (): Promise<Response> => fetch(server + path, body === undefined ? init : { ...init, body });
             // It may be for several runs, and is none's own request.
             const answer = await running.run(undefined, call);
-            const text = await answer.text();
-            if (!answer.ok) throw refusal(answer.status, text);
-            return read(text, answer.headers);
+            const content = Buffer.from(await answer.arrayBuffer());
+            if (!answer.ok) throw refusal(answer.status, content.toString());
+            return read(content, answer.headers);
         } catch (error) {
             if (error instanceof BravoError) throw error;
             options.signal?.throwIfAborted();

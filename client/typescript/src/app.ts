@@ -38,6 +38,8 @@ export interface WorkOptions {
     lease?: Duration;
     /** How long runs may go on once the worker is to stop, before others get them; 30 s if absent. */
     grace?: Duration;
+    /** What the worker is, for runs with `requirements`. */
+    labels?: Record<string, string>;
     /** Stops the worker, as SIGTERM and SIGINT do. */
     signal?: AbortSignal;
 }
@@ -122,7 +124,7 @@ export class App {
      * that it has. A second signal ends the process at once.
      */
     async work(options: WorkOptions = {}): Promise<void> {
-        const { queues, concurrency = 10, lease = "30s", grace = "30s", signal } = options;
+        const { queues, concurrency = 10, lease = "30s", grace = "30s", labels, signal } = options;
         const tasks = [...this.#tasks.values()].filter(({ queue }) => queues?.includes(queue) ?? true);
         const idle = queues?.find((name) => !tasks.some(({ queue }) => queue === name));
         if (idle !== undefined) throw new TypeError(`no task has the queue "${idle}"`);
@@ -139,7 +141,7 @@ export class App {
         try {
             const signals = signal === undefined ? [stop.signal] : [stop.signal, signal];
             const times = { leaseMs: milliseconds(lease), graceMs: milliseconds(grace) };
-            await work(this.#http, { tasks, concurrency, ...times, stop: AbortSignal.any(signals) });
+            await work(this.#http, { tasks, concurrency, labels, ...times, stop: AbortSignal.any(signals) });
         } finally {
             process.off("SIGTERM", stopped).off("SIGINT", stopped);
         }

@@ -15,6 +15,7 @@ export interface NewJob {
     unique_while_kept?: true | undefined;
     order_key?: string | undefined;
     metadata?: Record<string, unknown> | undefined;
+    requirements?: Record<string, string> | undefined;
 }
 
 /** A workflow to fill in, of one task. */
@@ -28,6 +29,7 @@ export interface Template {
 export interface EndedJob {
     state: "succeeded" | "dead" | "cancelled";
     project_id?: string;
+    workflow_id?: string | null;
     result?: unknown;
     error?: string | null;
 }
@@ -189,7 +191,9 @@ export interface Cluster {
     journal(id: string, after: number): Promise<{ entries: Entry[]; next: number | null }>;
     /** Keeps JSON as an artifact, and reads it. */
     store(project: string, path: string, json: string): Promise<Artifact>;
-    load(project: string, artifact: Artifact): Promise<string>;
+    load(project: string, artifact: Artifact): Promise<Buffer>;
+    /** The project of a job or a workflow. */
+    project(id: string, kind?: Kind): Promise<string>;
 
     /** How often a run that computes beside a wait looks whether something came. */
     readonly lookMs: number;

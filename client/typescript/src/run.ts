@@ -6,7 +6,7 @@ import { RunFailed } from "./errors.js";
 import { running } from "./execution/context.js";
 import { projectOf } from "./execution/outcome.js";
 import { awaited, outside } from "./execution/outside.js";
-import { whole } from "./large.js";
+import { forSignal, whole } from "./large.js";
 
 /** A URL that works without an API key. */
 export interface Link {
@@ -57,7 +57,8 @@ export class Run<R> {
             wait: () => this.#cluster.ended(this.id, options.signal),
         });
         if (job.state === "succeeded") {
-            return this.#read(await whole(this.#cluster, projectOf(job), job.result ?? null)) as R;
+            const result = await whole(this.#cluster, projectOf(job), job.result ?? null, job.workflow_id != null);
+            return this.#read(result) as R;
         }
         throw new RunFailed(job.state, job.error ?? `run ${this.id} is ${job.state}`);
     }
@@ -87,7 +88,9 @@ export class Run<R> {
 
     /** Sends something to the run, which waits for a signal of this name, now or later. */
     async signal(name: string, value: unknown = null): Promise<void> {
-        await outside("run.signal", [this.id, name, value], () => this.#cluster.signal(this.id, name, value));
+        await outside("run.signal", [this.id, name, value], async () => {
+            await this.#cluster.signal(this.id, name, await forSignal(this.#cluster, this.id, value));
+        });
     }
 
     /** Ends the run if it waits, and asks its worker to stop if it is under way. One that is over stays as it is. */

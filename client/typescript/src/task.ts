@@ -31,6 +31,8 @@ export interface RunOptions {
     orderKey?: string;
     /** Kept with the job, for people and other programs. */
     metadata?: Record<string, unknown>;
+    /** Only workers that have these among their `labels` get it, after waits too. */
+    requirements?: Record<string, string>;
     /**
      * Its name in the journal of the run that calls it. If absent, that is the task's with a digest of the arguments,
      * so arguments that differ each time, such as the present time, need one.
@@ -74,7 +76,7 @@ export function task<A extends unknown[], R>(
 ): Task<A, R> {
     const { name, queue } = definition;
     const callable = (options: RunOptions): Callable<A, R> => {
-        const { delay, priority, uniqueKey, runKey, orderKey, metadata, key } = options;
+        const { delay, priority, uniqueKey, runKey, orderKey, metadata, requirements, key } = options;
         if (uniqueKey !== undefined && runKey !== undefined)
             throw new TypeError("a run has a uniqueKey or a runKey, not both");
         if (metadata !== undefined && "task" in metadata)
@@ -87,6 +89,7 @@ export function task<A extends unknown[], R>(
             unique_key: runKey ?? uniqueKey,
             unique_while_kept: runKey === undefined ? undefined : (true as const),
             order_key: orderKey,
+            requirements,
             metadata: queue === name ? metadata : { ...metadata, task: name },
         };
         const call = (...args: A): R => {

@@ -1,13 +1,15 @@
 /** Workflows of the cluster, started by a program or as children of a run. */
 
+import { randomUUID } from "node:crypto";
+
 import type { Cluster, EndedWorkflow, NewWorkflow } from "./cluster.js";
 import { RunFailed } from "./errors.js";
 import { running } from "./execution/context.js";
-import { keyOf } from "./execution/key.js";
+import { digest, keyOf } from "./execution/key.js";
 import { projectOf } from "./execution/outcome.js";
 import { awaited, outside } from "./execution/outside.js";
 import type { Scope } from "./execution/scope.js";
-import { whole } from "./large.js";
+import { forWorkflow, wholeJson } from "./large.js";
 import type { Parent } from "./run.js";
 
 /** The result of each task of a workflow, by the task's id. */
@@ -45,7 +47,10 @@ export class Workflow<R = Results> {
     /** Starts the workflow. It goes on whatever becomes of the caller. */
     async start(input?: unknown): Promise<WorkflowRun<R>> {
         const [scope, cluster] = [parentScope(), this.#cluster()];
-        if (scope === undefined) return new WorkflowRun(cluster, await cluster.workflow({ ...this.#fields, input }));
+        if (scope === undefined) {
+            const kept = await forWorkflow(cluster, () => projectOf(this.#fields), `arguments/${randomUUID()}`, input);
+            return new WorkflowRun(cluster, await cluster.workflow({ ...this.#fields, input: kept }));
+        }
         const key = this.#next(scope, input);
         // Its end may be in the journal before the code asks for it, which is no other way for a replay.
         scope.execution.journal.find(key);
@@ -64,8 +69,11 @@ export class Workflow<R = Results> {
 
     async #child(scope: Scope, key: string, input: unknown, detached: boolean): Promise<string> {
         await scope.ready();
+        const { cluster, job, activity } = scope.execution;
+        const folder = `runs/${job.id}/${digest(key)}-arguments`;
+        const kept = await activity.during(() => forWorkflow(cluster, () => projectOf(job), folder, input));
         // The project is always the run's.
-        const workflow = { ...this.#fields, project_id: undefined, input };
+        const workflow = { ...this.#fields, project_id: undefined, input: kept };
         return await scope.execution.holder.workflow({ key, detached, workflow });
     }
 }
@@ -105,8 +113,11 @@ export class WorkflowRun<R = Results> {
 
     /** Sends a value to the task that waits for this signal, or for the approval with this id. */
     async signal(name: string, value: unknown = null): Promise<void> {
-        const send = (): Promise<void> => this.#cluster.signal(this.id, name, value, "workflows");
-        await outside("workflow.signal", [this.id, name, value], send);
+        const project = (): Promise<string> => this.#cluster.project(this.id, "workflows");
+        await outside("workflow.signal", [this.id, name, value], async () => {
+            const kept = await forWorkflow(this.#cluster, project, `arguments/${randomUUID()}`, value);
+            await this.#cluster.signal(this.id, name, kept, "workflows");
+        });
     }
 
     /** Stops the workflow. One that is over stays as it is. */
@@ -129,6 +140,6 @@ async function wholes({ execution }: Scope, results: unknown): Promise<Results> 
 
 /** The results themselves, also those that are artifacts. */
 async function loaded(cluster: Cluster, project: string, results: Results): Promise<Results> {
-    const each = Object.entries(results).map(async ([id, result]) => [id, await whole(cluster, project, result)]);
+    const each = Object.entries(results).map(async ([id, result]) => [id, await wholeJson(cluster, project, result)]);
     return Object.fromEntries(await Promise.all(each)) as Results;
 }

@@ -12,7 +12,7 @@ import { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
-import type { App } from "../src/index.js";
+import type { App, WorkOptions } from "../src/index.js";
 
 const BIN = resolve(process.env.BRAVO_BIN ?? "../../target/debug");
 
@@ -107,9 +107,9 @@ export function program(
 }
 
 /** Has a worker of this process do the App's tasks while the body goes on. */
-export async function working(app: App, body: () => Promise<void>): Promise<void> {
+export async function working(app: App, body: () => Promise<void>, options: WorkOptions = {}): Promise<void> {
     const stop = new AbortController();
-    const work = app.work({ signal: stop.signal, grace: "1s" });
+    const work = app.work({ signal: stop.signal, grace: "1s", ...options });
     try {
         await body();
     } finally {

@@ -59,9 +59,14 @@ export class Player {
         if (list !== undefined)
             return await this.#item(what === "write" ? "journal" : what, list, { ...lease, ...call });
         switch (what) {
-            case "enqueue": {
-                await this.#enqueue(subject, call.fields as Call | undefined);
-                return;
+            case "enqueue":
+                return await this.#enqueue(subject, call);
+            case "workflow":
+                return await this.#workflow(subject, call);
+            case "link": {
+                const of = typeof call.name === "string" ? `signals/${call.name}` : "stream";
+                const link = await this.#api.post<Call>(`${job}/${of}/link`, { ttl_ms: call.ttl_ms });
+                return { expires: link.expires_at != null };
             }
             case "lease": {
                 await this.#lease(subject, call);
@@ -116,10 +121,31 @@ export class Player {
         return queue;
     }
 
-    async #enqueue(name: string, fields?: Call): Promise<void> {
-        const jobs = [{ queue: this.#queue(name), ...fields }];
+    async #enqueue(name: string, { beside, fields }: Call): Promise<unknown> {
+        const queue = this.#queues.get(beside as string) ?? this.#queue(name);
+        this.#queues.set(name, queue);
+        const jobs = [{ queue, ...(fields as Call | undefined) }];
         const answer = await this.#api.post<{ jobs: { id: string }[] }>(JOBS, { jobs });
-        this.#jobs.set(name, answer.jobs[0]?.id ?? "");
+        return this.#name(name, answer.jobs[0]?.id ?? "");
+    }
+
+    /** Gives a job its name, and says whether it has had one. */
+    #name(name: string, id: string): unknown {
+        const duplicate = [...this.#jobs.values()].includes(id);
+        this.#jobs.set(name, id);
+        return { duplicate };
+    }
+
+    async #workflow(name: string, { as, key }: Call): Promise<unknown> {
+        const lease = this.#leases.get(name);
+        const workflow = { name: "script", tasks: [{ id: "task", queue: this.#queue(as as string) }] };
+        const child = { lease_token: lease?.lease_token, key, workflow };
+        const { id } = await this.#api.post<{ id: string }>(`${JOBS}/${lease?.id ?? ""}/workflows`, child);
+        // In memory a job stands for it.
+        if (!id.startsWith("w")) {
+            this.#queues.set(as as string, (await this.#api.get<{ queue: string }>(`${JOBS}/${id}`)).queue);
+        }
+        return this.#name(as as string, id);
     }
 
     async #leased(name: string, fields: Call): Promise<Leased[]> {

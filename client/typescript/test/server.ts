@@ -5,12 +5,14 @@ import type { AddressInfo } from "node:net";
 import type { TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Lease, NewChild, NewEntry, NewJob, Park, Said } from "../src/cluster.js";
+import type { Lease, NewChild, NewEntry, NewJob, NewWorkflow, Park, Said } from "../src/cluster.js";
 import { BravoError } from "../src/errors.js";
 import type { Nack } from "../src/execution/outcome.js";
 import { Engine } from "../src/testing/engine.js";
+import { link } from "../src/testing/link.js";
 import { isOver, leased, type Row } from "../src/testing/row.js";
 import { questions } from "../src/testing/waits.js";
+import { Workflows } from "../src/testing/workflows.js";
 
 /** Entries of a journal that a lease and a page have. */
 const PAGE = 3;
@@ -29,6 +31,9 @@ interface Body {
     lease_ms: number;
     lease_token: number;
     from: string;
+    key: string;
+    workflow: NewWorkflow;
+    ttl_ms: number;
 }
 
 export interface Served {
@@ -135,6 +140,11 @@ async function answer(
     if (path === "jobs/park") return each(body.parks, (park) => engine.park(park, park));
     const lease = { id, lease_token: (body as Partial<Body> | null)?.lease_token ?? 0 };
     if (call === "children") return { jobs: engine.children(lease, body.jobs ?? []) };
+    if (call === "workflows" && body.workflow !== undefined) {
+        const job = new Workflows({ script: () => ({}) }).job(body.workflow);
+        return engine.children(lease, [{ key: body.key ?? "", job }])[0];
+    }
+    if (path.endsWith("/link")) return link(engine.row(id), call === "signals" ? name : undefined, body.ttl_ms, 0);
     if (call === "journal") return page(engine.row(id), Number(query.get("after")), Number(query.get("limit") ?? PAGE));
     if (call === "stream") engine.say(lease, body.events ?? []);
     if (call === "cancel") engine.cancel(id);

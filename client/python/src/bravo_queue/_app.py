@@ -129,11 +129,12 @@ class App:
         concurrency: int = 10,
         lease: Duration = "30s",
         grace: Duration = "30s",
+        labels: Mapping[str, str] | None = None,
     ) -> None:
         """Runs tasks, up to `concurrency` at once, from these queues, or from those of all tasks.
 
         Returns after SIGTERM or SIGINT: it takes no more jobs, and gives back what is not done after `grace`. When a
-        worker dies, others get its jobs after `lease`.
+        worker dies, others get its jobs after `lease`. `labels` say what it is, for runs with `requirements`.
         """
         from ._heartbeat import Heartbeat
         from ._runs.exchange import Exchange
@@ -151,7 +152,7 @@ class App:
             )
         lease_s = seconds(lease)
         exchange, heartbeat = Exchange(self._new_client(), int(lease_s * 1000)), Heartbeat(self._new_client, lease_s)
-        worker = Worker(self._tasks, exchange, heartbeat, sorted(wanted), concurrency, seconds(grace))
+        worker = Worker(self._tasks, exchange, heartbeat, sorted(wanted), concurrency, seconds(grace), labels)
         with stopped_by_signals() as stopped, tasks_known(asyncio.get_running_loop()):
             await worker.run(stopped)
 

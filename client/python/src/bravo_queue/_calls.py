@@ -3,6 +3,7 @@
 import asyncio
 from typing import Any
 
+from . import _artifacts as artifacts
 from ._duration import Duration, seconds
 from ._payload import encoded
 from ._runs.home import at_home
@@ -56,7 +57,11 @@ async def _signal(kind: str, name: str, fields: dict[str, Any], timeout: Duratio
     length = None if timeout is None else seconds(timeout)
 
     async def answer(owner: Any) -> Any:
-        return await run.outcome(await run.wait(key, f"{kind} {name!r}", fields, length, owner))
+        value = await run.outcome(await run.wait(key, f"{kind} {name!r}", fields, length, owner))
+        if not artifacts.is_signal(run.journal.id, value):
+            return value
+        with run.order.loading():
+            return await artifacts.whole(run.exchange.cluster, run.journal.project, value)
 
     return await at_home(run, answer)
 

@@ -10,7 +10,7 @@ import random
 import ssl
 import time
 import uuid
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
@@ -35,6 +35,8 @@ _PIECE_BYTES = 1 << 18
 _CONNECT_S = 2.0
 _QUIET_S = 60.0
 _CALLS_MAX = 64
+# What a call makes of its answer.
+_Read = Callable[[bytes], Any]
 
 
 def servers_of(urls: str | Sequence[str] | None) -> list[str]:
@@ -138,10 +140,16 @@ class Client:
         for a call that waits by itself."""
         # A program that does thousands of things at once has no thousands of connections.
         async with contextlib.nullcontext() if wait_s else self._turns:
-            return await self._call(method, path, body, wait_s, call_s, key)
+            return await self._call(method, path, body, wait_s, call_s, key, json.loads)
+
+    async def content(self, path: str) -> bytes:
+        """What is at a path, as it is."""
+        async with self._turns:
+            content: bytes = await self._call("GET", path, None, 0, CALL_S, None, bytes)
+        return content
 
     async def _call(
-        self, method: str, path: str, body: str | None, wait_s: float, call_s: float, key: str | None
+        self, method: str, path: str, body: str | None, wait_s: float, call_s: float, key: str | None, read: _Read
     ) -> Any:
         end = time.monotonic() + call_s + wait_s
         headers = {} if method == "GET" or path in _REPEATABLE else {"idempotency-key": key or next(self._keys)}
@@ -155,7 +163,7 @@ class Client:
             at = self._at
             try:
                 left = max(min(end - time.monotonic(), _TRY_S + wait_s), 0.01)
-                return await self._try(method, self._servers[at], path, body, headers, left)
+                return await self._try(method, self._servers[at], path, body, headers, left, read)
             except BravoError as error:
                 if error.code not in PASSING:
                     raise
@@ -205,7 +213,7 @@ class Client:
             raise BravoError("unreachable", f"{url}: {str(error) or type(error).__name__}") from error
 
     async def _try(
-        self, method: str, server: str, path: str, body: str | None, headers: dict[str, str], left: float
+        self, method: str, server: str, path: str, body: str | None, headers: dict[str, str], left: float, read: _Read
     ) -> Any:
         # The node gives up a little earlier, and says so.
         headers = headers | {"x-timeout-ms": str(int(left * 1000) + 1)}
@@ -218,7 +226,7 @@ class Client:
             else:
                 status, text = await self._request(method, url, content, headers, left)
             if status < 300:
-                return json.loads(text)
+                return read(text)
         except (aiohttp.ClientError, asyncio.TimeoutError, OSError, ValueError) as error:
             raise BravoError("unreachable", f"{url}: {str(error) or type(error).__name__}") from error
         raise _refusal(url, status, text)

@@ -30,6 +30,10 @@ class Cluster(Protocol):
         """The answer's JSON. BravoError if the call is refused, or no node answers in time."""
         ...
 
+    async def content(self, path: str) -> bytes:
+        """What is at a path, as it is."""
+        ...
+
     def events(self, path: str) -> AsyncIterator[Event]:
         """What a stream of events brings, until it ends. A broken connection goes on where it was."""
         ...

@@ -81,7 +81,8 @@ class Job:
         payload = self._leased.get("payload")
         if self._exchange is None:
             return payload
-        return await artifacts.whole(self._exchange.cluster, self._project, payload)
+        is_task = self._leased.get("workflow_id") is not None
+        return await artifacts.whole(self._exchange.cluster, self._project, payload, is_in_workflow=is_task)
 
     async def _do(self, task: Task[Any, Any, Any], args: list[Any], kwargs: dict[str, Any]) -> None:
         """Calls the function to its end; again and again where a test wants a run to begin anew."""
@@ -135,6 +136,7 @@ class Job:
         try:
             text = task._types.written(result)
             if self._exchange is not None:
+                # In a workflow too it is one artifact: earlier libraries that read it look for no names within.
                 text = await artifacts.kept(self._exchange.cluster, self._project, f"runs/{self.id}/result", text)
             return "acks", f'{self._lease()},"result":{text}}}'
         except (TypeError, ValueError) as error:

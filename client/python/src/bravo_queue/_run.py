@@ -12,7 +12,7 @@ from urllib.parse import quote
 from . import _artifacts as artifacts
 from ._duration import Duration, milliseconds
 from ._errors import BravoError, RunFailed
-from ._payload import encoded
+from ._payload import text_of
 from ._runs.home import at_home
 from ._runs.outside import awaited, outside
 from ._runs.scope import Scope, present
@@ -98,7 +98,13 @@ class Run(Generic[R]):
 
     async def signal(self, name: str, value: Any = None) -> None:
         """Sends a value to the run's `wait_for`. It is kept until one takes it."""
-        await self._do("signal", f"/signals/{quote(name, safe='')}", encoded(value, "a signal"))
+        path, text = f"/signals/{quote(name, safe='')}", text_of(value, "a signal")
+
+        async def send() -> Any:
+            cluster = self._app._cluster()
+            return await cluster.call("POST", self._path + path, await artifacts.kept_signal(cluster, self.id, text))
+
+        await outside("signal", f"{self.id}{path} {text}", send)
 
     async def cancel(self) -> None:
         """Ends the run if it waits, and asks its worker to stop if it is under way. One that is over stays as it is."""
@@ -126,7 +132,8 @@ class Run(Generic[R]):
         # Workers in other languages may give bytes.
         if job["result_base64"] is not None:
             return base64.b64decode(job["result_base64"])
-        return await artifacts.whole(self._app._cluster(), job["project_id"] or "default", job["result"])
+        project, is_task = job["project_id"] or "default", job.get("workflow_id") is not None
+        return await artifacts.whole(self._app._cluster(), project, job["result"], is_in_workflow=is_task)
 
     async def _look(self) -> dict[str, Any] | None:
         return await _end(await self._app._cluster().call("GET", self._path))
@@ -147,4 +154,4 @@ async def _end(job: Mapping[str, Any]) -> dict[str, Any] | None:
     """What is kept of a job, if it is over."""
     if job["state"] not in ("succeeded", "dead", "cancelled"):
         return None
-    return {name: job.get(name) for name in ("state", "error", "project_id", "result", "result_base64")}
+    return {name: job.get(name) for name in ("state", "error", "project_id", "workflow_id", "result", "result_base64")}

@@ -109,6 +109,7 @@ class Task(Generic[P, C, R]):
         run_key: str | None = None,
         order_key: str | None = None,
         metadata: Mapping[str, Any] | None = None,
+        requirements: Mapping[str, str] | None = None,
         key: str | None = None,
     ) -> Task[P, C, R]:
         """The same task with options for its runs.
@@ -116,7 +117,7 @@ class Task(Generic[P, C, R]):
         They start after `delay`. Of those that wait, the highest `priority` of 0 to 9 goes first. While a run with a
         `unique_key` is not over, `start` gives that one again; with a `run_key` also after its end, as long as the
         cluster keeps it. Runs with the same `order_key` go one after the other. `metadata` is a JSON object that is
-        kept with the job.
+        kept with the job. Only workers whose `labels` have the `requirements` get them, after waits too.
 
         `key` names a step in its run's journal, in place of the task's name and a digest of the arguments.
         """
@@ -126,6 +127,7 @@ class Task(Generic[P, C, R]):
         if run_key is not None:
             fields |= {"unique_key": run_key, "unique_while_kept": True}
         fields["delay_ms"] = None if delay is None else milliseconds(delay)
+        fields["requirements"] = None if requirements is None else dict(requirements)
         if metadata is not None:
             if "task" in metadata:
                 raise ValueError("`task` in a run's metadata is the library's")

@@ -34,6 +34,7 @@ class Worker:
         queues: Sequence[str],
         concurrency: int,
         grace_s: float,
+        labels: Mapping[str, str] | None = None,
     ) -> None:
         if not 1 <= concurrency <= 1000:
             raise ValueError("a worker runs 1 to 1,000 jobs at once")
@@ -46,6 +47,8 @@ class Worker:
         self._heartbeat = heartbeat
         self._outbox = Outbox(exchange.cluster, heartbeat.remove, lambda: bool(self._running))
         asked = {"worker_id": self._id, "capacity": concurrency, "lease_ms": exchange.lease_ms}
+        if labels:
+            asked["labels"] = dict(labels)
         self._leases = Leases(exchange.cluster, self._outbox, asked, self._give_back)
 
     async def run(self, stopped: asyncio.Event) -> None:

@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import copy
 import json
+import uuid
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from . import _artifacts as artifacts
 from ._errors import BravoError, RunFailed
-from ._payload import encoded
+from ._payload import text_of
 from ._runs.home import at_home
 from ._runs.outside import awaited, outside
 from ._runs.scope import Scope, digest, present
@@ -20,6 +22,7 @@ if TYPE_CHECKING:
     from ._app import App
 
 _PATH = "/api/v1/workflows"
+_INPUT = "a workflow's input"
 
 
 class Workflow:
@@ -52,8 +55,10 @@ class Workflow:
             key = self._next_key(scope, input)
             id = await self._start_child(scope, key, input, True)
             return WorkflowRun(self._app, id, parent=(scope.run.journal.id, key))
-        project = {} if self._app._project is None else {"project_id": self._app._project}
-        answer = await self._app._cluster().call("POST", _PATH, self._body(input, project))
+        project = self._app._project
+        fields = self._fields if project is None else self._fields | {"project_id": project}
+        body = await self._body(fields, text_of(input, _INPUT), project or "default", f"arguments/{uuid.uuid4()}")
+        answer = await self._app._cluster().call("POST", _PATH, body)
         return WorkflowRun(self._app, answer["id"])
 
     def options(self, *, key: str) -> Workflow:
@@ -62,17 +67,20 @@ class Workflow:
         workflow._key = key
         return workflow
 
-    def _body(self, input: Any, more: Mapping[str, Any]) -> str:
-        return encoded({**self._fields, **more, **({} if input is None else {"input": input})}, "a workflow")
+    async def _body(self, fields: Mapping[str, Any], input: str, project: str, folder: str) -> str:
+        start = text_of(fields, "a workflow")
+        if input == "null":
+            return start
+        return f'{start[:-1]},"input":{await artifacts.kept_members(self._app._cluster(), project, folder, input)}}}'
 
     def _next_key(self, scope: Scope, input: Any) -> str:
         if self._key is not None:
             return scope.key(self._key)
-        canonical = json.dumps(json.loads(encoded(input, "a workflow's input")), sort_keys=True)
+        canonical = json.dumps(json.loads(text_of(input, _INPUT)), sort_keys=True)
         return scope.key(f"workflow:{self.name}:{digest(canonical)}")
 
     async def _start_child(self, scope: Scope, key: str, input: Any, is_detached: bool) -> str:
-        children, body = scope.run.children, self._body(input, {})
+        children, body = scope.run.children, partial(self._body, self._fields, text_of(input, _INPUT))
         return await at_home(scope.run, lambda owner: children.start_workflow(key, body, is_detached, owner))
 
 
@@ -104,8 +112,16 @@ class WorkflowRun:
 
     async def signal(self, name: str, value: Any = None) -> None:
         """Sends a value to the task that waits for this signal, or for the approval with this id."""
-        path, body = f"{self._path}/signals/{quote(name, safe='')}", encoded(value, "a signal")
-        await outside("signal", f"{self.id}/{name} {body}", lambda: self._app._cluster().call("POST", path, body))
+        path, body = f"{self._path}/signals/{quote(name, safe='')}", text_of(value, "a signal")
+
+        async def send() -> Any:
+            cluster, kept = self._app._cluster(), body
+            if artifacts.is_large(body):
+                project = (await cluster.call("GET", self._path))["project_id"]
+                kept = await artifacts.kept_members(cluster, project, f"arguments/{uuid.uuid4()}", body)
+            return await cluster.call("POST", path, kept)
+
+        await outside("signal", f"{self.id}/{name} {body}", send)
 
     async def cancel(self) -> None:
         """Stops the workflow. One that is over stays as it is."""
@@ -134,7 +150,7 @@ class WorkflowRun:
             task = await cluster.call("GET", f"{self._path}/tasks/{quote(task['id'], safe='')}")
         if task.get("result_left_out"):
             raise RunFailed("payload_too_large", f"the result of task {task['id']} can only be read item by item")
-        return await artifacts.whole(cluster, project, task.get("result"))
+        return await artifacts.whole_json(cluster, project, task.get("result"))
 
 
 async def _child_result(scope: Scope, key: str) -> dict[str, Any]:

@@ -179,7 +179,11 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
             client.start_workflow(attributes.give(new, |new, name, value| new.attribute(name, value))?.into()).await?
         }
         Command::Get(Named { id }) => {
-            show(global.output, &WorkflowAnswer::whole(client.workflow(&id).await?), details)?;
+            let workflow = client.workflow(&id).await?;
+            // The table has no results.
+            let workflow =
+                if global.output == Format::Json { client.whole_workflow(workflow).await? } else { workflow };
+            show(global.output, &WorkflowAnswer::whole(workflow), details)?;
             return Ok(());
         }
         Command::List(list) => {

@@ -60,14 +60,11 @@ impl Runtime {
     }
 
     pub(super) fn tell(&mut self, id: String, lease_token: u64, outcome: Result<Output, Failure>) {
-        let outcome = outcome.and_then(|output| match output.0 {
-            Some(result) if result.data.len() > limits::PAYLOAD_BYTES_MAX => {
-                Err(Failure::new(format!("the result has {} bytes, more than 1 MiB", result.data.len())))
-            }
-            result => Ok(result.map(|result| proto::Payload { data: result.data, json: result.json })),
-        });
         match outcome {
-            Ok(result) => self.outbox.ack(proto::Ack { id, lease_token, result }),
+            Ok(Output(result)) => {
+                let result = result.map(|result| proto::Payload { data: result.data, json: result.json });
+                self.outbox.ack(proto::Ack { id, lease_token, result });
+            }
             Err(Failure { mut error, retry_in_ms, dead, release, .. }) => {
                 let end = (0..=limits::ERROR_BYTES_MAX.min(error.len())).rev().find(|end| error.is_char_boundary(*end));
                 error.truncate(end.unwrap_or(0));

@@ -81,10 +81,11 @@ export class Execution {
                 this.waits.begin();
             }
             const { cluster, job } = this;
-            const payload = await whole(cluster, projectOf(job), job.payload);
+            const payload = await whole(cluster, projectOf(job), job.payload, job.workflow_id != null);
             const value = await this.#root.run(() => this.task.call(...argumentsOf({ ...job, payload })));
             await this.speech.end();
             const json = jsonOf(value);
+            // In a workflow too it is one artifact: earlier libraries that read it look for no names within.
             const large = await named(cluster, projectOf(job), `runs/${job.id}/result`, json);
             this.finish("returned", { result: large === undefined ? json : JSON.stringify(large) });
         } catch (error) {

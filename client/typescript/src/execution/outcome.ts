@@ -11,6 +11,7 @@ export interface Leased {
     lease_token: number;
     queue: string;
     project_id?: string;
+    workflow_id?: string | null;
     payload?: unknown;
     payload_base64?: string | null;
     metadata: Record<string, unknown>;

@@ -1,6 +1,7 @@
 /** The function of a run or of a step in it, as what it calls belongs to it. */
 
 import type { NewEntry } from "../cluster.js";
+import { signalOf } from "../large.js";
 import { running } from "./context.js";
 import type { Execution } from "./execution.js";
 import { counted } from "./key.js";
@@ -91,8 +92,16 @@ export class Scope {
         return await this.call(async () => {
             const found = journal.find(wait.key);
             if (found === undefined) await this.ready();
-            return await values.read(found ?? (await waits.open(wait, delayMs)));
+            const entry = found ?? (await waits.open(wait, delayMs));
+            // A large signal is read in its turn, as a step's large result is.
+            const artifact = "signal" in wait ? signalOf(this.execution.job.id, entry.value) : undefined;
+            return await values.read(artifact === undefined ? entry : { ...entry, artifact });
         });
+    }
+
+    /** Takes back what an earlier attempt of this function said: this one may say nothing. */
+    begin(): void {
+        this.#hasSpoken = this.execution.speech.takeBack(this.key);
     }
 
     /** Says something to those who watch the run. What an earlier attempt of this function said counts no more. */

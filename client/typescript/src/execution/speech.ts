@@ -12,6 +12,8 @@ export class Speech {
     readonly #events: Batch<Said, undefined>;
     #last: Promise<void> = Promise.resolve();
     #ahead = 0;
+    /** Steps whose last attempts said something. */
+    readonly #spoken = new Set<string>();
 
     constructor(say: (events: Said[]) => Promise<void>) {
         this.#events = new Batch(async (events) => {
@@ -21,11 +23,19 @@ export class Speech {
     }
 
     async say(said: Said): Promise<void> {
+        if ("data" in said) this.#spoken.add(said.step);
         this.#ahead += 1;
         this.#last = this.#events.add(said).then(() => {
             this.#ahead -= 1;
         });
         if (this.#ahead > AHEAD_MAX) await this.#last;
+    }
+
+    /** Resets a step if it has said something, and tells whether it had. */
+    takeBack(step: string): boolean {
+        const hasSpoken = this.#spoken.delete(step);
+        if (hasSpoken) void this.say({ step, reset: true });
+        return hasSpoken;
     }
 
     /** Resolves when all is said. */

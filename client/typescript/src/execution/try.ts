@@ -18,6 +18,7 @@ export class Try {
         key: string,
     ) {
         this.#scope = new Scope(outer.execution, key, pathOf(key), outer);
+        this.#scope.begin();
     }
 
     /** Whether the function was told to stop, and not because of its timeout. */

@@ -60,7 +60,7 @@ export class Values {
 
     async #load(artifact: Artifact): Promise<string> {
         const { cluster, job } = this.execution;
-        return await cluster.load(projectOf(job), artifact);
+        return (await cluster.load(projectOf(job), artifact)).toString();
     }
 }
 

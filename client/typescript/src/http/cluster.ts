@@ -41,6 +41,10 @@ export class HttpCluster implements wire.Cluster {
         return over(await this.api.get<Job>(path(id)));
     }
 
+    async project(id: string, kind?: wire.Kind): Promise<string> {
+        return (await this.api.get<{ project_id: string }>(path(id, kind))).project_id;
+    }
+
     async cancel(id: string, kind?: wire.Kind): Promise<void> {
         try {
             await this.api.post(`${path(id, kind)}/cancel`, "");
@@ -120,8 +124,8 @@ export class HttpCluster implements wire.Cluster {
         });
     }
 
-    async load(project: string, { path: name, version }: wire.Artifact): Promise<string> {
-        return await this.api.text(`${artifact(project, name)}?version=${version}`);
+    async load(project: string, { path: name, version }: wire.Artifact): Promise<Buffer> {
+        return await this.api.content(`${artifact(project, name)}?version=${version}`);
     }
 
     now(): number {

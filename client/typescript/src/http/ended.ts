@@ -18,6 +18,7 @@ const LOOK_MS = 2;
 export interface Job {
     state: EndedJob["state"] | "blocked" | "scheduled" | "ready" | "leased";
     project_id?: string;
+    workflow_id?: string | null;
     result?: unknown;
     error?: string | null;
 }
@@ -50,9 +51,15 @@ export async function ended<T>(
 }
 
 /** What is kept of the job, if it is over. */
-export function over({ state, project_id = "default", result, error = null }: Job): EndedJob | undefined {
+export function over({
+    state,
+    project_id = "default",
+    workflow_id = null,
+    result,
+    error = null,
+}: Job): EndedJob | undefined {
     const isOver = state === "succeeded" || state === "dead" || state === "cancelled";
-    return isOver ? { state, project_id, result, error } : undefined;
+    return isOver ? { state, project_id, workflow_id, result, error } : undefined;
 }
 
 async function look(cluster: HttpCluster, path: string, isWaited: boolean, signal?: AbortSignal): Promise<unknown> {

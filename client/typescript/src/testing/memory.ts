@@ -2,17 +2,15 @@
 
 import type * as wire from "../cluster.js";
 import type { Definition } from "../definition.js";
-import { BravoError } from "../errors.js";
 import { projectOf } from "../execution/outcome.js";
 import { LOOK } from "../execution/waits.js";
 import { Engine } from "./engine.js";
+import { link } from "./link.js";
 import { isOver } from "./row.js";
 import { Time } from "./time.js";
 import { questions } from "./waits.js";
 import { Worker } from "./worker.js";
 import { workflowOf, type Workflows } from "./workflows.js";
-
-const STREAM_LINK_MS = 600_000;
 
 /** Jobs, a worker for them, and their time. A refusal is a rejection, as over HTTP, so all calls are asynchronous. */
 export class Memory implements wire.Cluster {
@@ -56,16 +54,8 @@ export class Memory implements wire.Cluster {
         return structuredClone(rows.flatMap(questions));
     }
 
-    /** It leads nowhere. */
     async link(id: string, question: string | undefined, ttlMs: number | undefined): Promise<wire.Signed> {
-        const open = questions(this.#engine.row(id));
-        if (question !== undefined && !open.some(({ name }) => name === question)) {
-            throw new BravoError("not_found", `run ${id} has no open question "${question}"`);
-        }
-        const [path, ms] =
-            question === undefined ? [`api/v1/jobs/${id}/stream`, ttlMs ?? STREAM_LINK_MS] : ["answer", ttlMs];
-        const expires_at = ms === undefined ? null : new Date(this.#began + this.now() + ms).toISOString();
-        return { url: `http://bravo.invalid/${path}?token=test`, expires_at };
+        return link(this.#engine.row(id), question, ttlMs, this.#began + this.now());
     }
 
     async workflow(workflow: wire.NewWorkflow): Promise<string> {
@@ -145,8 +135,12 @@ export class Memory implements wire.Cluster {
         return { path, version: 1 };
     }
 
-    async load(_: string, { path }: wire.Artifact): Promise<string> {
-        return this.#artifacts.get(path) ?? "null";
+    async load(_: string, { path }: wire.Artifact): Promise<Buffer> {
+        return Buffer.from(this.#artifacts.get(path) ?? "null");
+    }
+
+    async project(id: string): Promise<string> {
+        return projectOf(this.#engine.row(id).job);
     }
 
     now(): number {

@@ -74,7 +74,8 @@ export function goesOn(row: Row): void {
 export function leased({ id, lease_token, job, entries }: Row): Leased {
     const { queue, payload, metadata = {} } = job;
     const journal = entries.length === 0 ? null : { entries: structuredClone(entries), next: null };
-    return { id, lease_token, queue, project_id: "default", payload: structuredClone(payload), metadata, journal };
+    const where = { queue, project_id: "default", workflow_id: queue === WORKFLOWS ? id : null };
+    return { id, lease_token, ...where, payload: structuredClone(payload), metadata, journal };
 }
 
 /** Writes an entry, and gives the one that was there: the first one counts, but for the beginning of a step. */

@@ -27,14 +27,15 @@ export class Leases {
         readonly api: Api,
         readonly leaseMs: number,
         readonly concurrency: number,
+        readonly labels?: Record<string, string>,
     ) {}
 
     /** Asks for as many jobs as there are places, or waits for one if there is none. A stop ends the wait. */
     async ask(queue: string, places: number, acks: readonly Ack[], stop: AbortSignal): Promise<LeaseAnswer> {
-        const { leaseMs, concurrency } = this;
+        const { leaseMs, concurrency, labels } = this;
         const waitMs = places === 0 ? WAIT_MS : 0;
         const asked = { worker_id: this.#worker, max: places || 1, wait_ms: waitMs, lease_ms: leaseMs };
-        const head = JSON.stringify({ ...asked, capacity: concurrency }).slice(0, -1);
+        const head = JSON.stringify({ ...asked, capacity: concurrency, labels }).slice(0, -1);
         const body = `${head},"acks":[${acks.map(({ json }) => json).join()}]}`;
         const path = `/api/v1/queues/${encodeURIComponent(queue)}/lease`;
         const options = { idempotencyKey: this.api.key(), patienceMs: leaseMs / 2 };

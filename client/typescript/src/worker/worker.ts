@@ -21,6 +21,7 @@ export interface Orders {
     concurrency: number;
     leaseMs: number;
     graceMs: number;
+    labels?: Record<string, string> | undefined;
     stop: AbortSignal;
 }
 
@@ -58,7 +59,7 @@ class Worker {
         readonly cluster: HttpCluster,
         readonly orders: Orders,
     ) {
-        this.#leases = new Leases(cluster.api, orders.leaseMs, orders.concurrency);
+        this.#leases = new Leases(cluster.api, orders.leaseMs, orders.concurrency, orders.labels);
         this.#reports = new Reports(cluster.api);
         this.#stop = AbortSignal.any([orders.stop, this.#failed.signal]);
         setMaxListeners(0, this.#stop);

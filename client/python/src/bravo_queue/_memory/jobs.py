@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from .._errors import BravoError
-from .job import Job, Json, time_ms, time_text
+from .job import WORKFLOWS, Job, Json, time_ms, time_text
 
 _ATTEMPTS = 5
 _BACKOFF_MS, _BACKOFF_MAX_MS = 1_000, 300_000
@@ -189,6 +189,8 @@ class Jobs:
         leased = {name: value for name, value in job.shown().items() if name in fields}
         leased |= {name: job.fields[name] for name in ("payload", "payload_base64") if name in job.fields}
         leased |= {"lease_token": job.token, "lease_expires_at": time_text(job.lease_end_ms)}
+        if job.fields["queue"] == WORKFLOWS:
+            leased["workflow_id"] = job.id
         if job.journal:
             leased["journal"] = {"entries": list(job.journal.values()), "next": None}
         return leased

@@ -68,6 +68,10 @@ class Memory:
                 return json.loads(json.dumps(await answer if inspect.isawaitable(answer) else answer))
         raise BravoError("not_found", f"a cluster in memory has no {method} {url.path}")
 
+    async def content(self, path: str) -> bytes:
+        """What is at a path, as it is: here always JSON."""
+        return json.dumps(await self.call("GET", path)).encode()
+
     async def events(self, path: str) -> AsyncIterator[Event]:
         """What a run emitted, and what it emits until it is over."""
         job = self.jobs.get(unquote(path.split("/")[-2]))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
@@ -17,6 +18,9 @@ if TYPE_CHECKING:
     from .execution import Execution
 
 _STARTED = "~children:"
+
+Body = Callable[[str, str], Awaitable[str]]
+"""Gives the JSON that starts a workflow, and keeps what is large of it in this project and folder."""
 
 
 class Children:
@@ -47,11 +51,12 @@ class Children:
                 raise
         return self._ids[key]
 
-    async def start_workflow(self, key: str, workflow: str, is_detached: bool, owner: Owner) -> str:
-        """The id of a workflow that is a child. `workflow` is the JSON that starts it."""
+    async def start_workflow(self, key: str, body: Body, is_detached: bool, owner: Owner) -> str:
+        """The id of a workflow that is a child."""
         if key not in self._ids:
             await self._run.begin_new(key, owner)
             journal = self._run.journal
+            workflow = await body(journal.project, journal.path(f"{key}/~arguments"))
             head = json.dumps({"lease_token": journal.token, "key": key, "detached": is_detached})[:-1]
             path = f"/api/v1/jobs/{quote(journal.id, safe='')}/workflows"
             try:
@@ -74,21 +79,21 @@ class Children:
 
     async def result(self, key: str, label: str, owner: Owner) -> Any:
         """What the child returned, or its failure."""
-        result = await self._run.outcome(await self.end(key, label, owner))
-        return await self._whole(result)
+        run = self._run
+        result = await run.outcome(await self.end(key, label, owner))
+        with run.order.loading():
+            return await artifacts.whole(run.exchange.cluster, run.journal.project, result)
 
     async def results(self, key: str, owner: Owner) -> dict[str, Any]:
         """What the tasks of a workflow returned, or its failure."""
-        results = await self._run.outcome(await self.end(key, key, owner))
-        return {id: await self._whole(result) for id, result in results.items()}
+        run, cluster = self._run, self._run.exchange.cluster
+        results = await run.outcome(await self.end(key, key, owner))
+        with run.order.loading():
+            return {id: await artifacts.whole_json(cluster, run.journal.project, one) for id, one in results.items()}
 
     async def end(self, key: str, label: str, owner: Owner) -> Entry:
         """The entry that the child leaves."""
         return await self._run.wait(key, label, {"child": True}, None, owner)
-
-    async def _whole(self, result: Any) -> Any:
-        with self._run.order.loading():
-            return await artifacts.whole(self._run.exchange.cluster, self._run.journal.project, result)
 
     async def _call(self, items: list[str]) -> list[Any]:
         journal = self._run.journal

@@ -28,16 +28,23 @@ class Emitted:
         self._batch = Batch(self._call)
         self._last: asyncio.Future[Any] | None = None
         self._unsent = 0
+        self._told: set[str] = set()
+        """Steps whose last attempts emitted something."""
+
+    def begin(self, scope: Scope) -> None:
+        """An attempt of a step begins. What the one before it emitted does not count, even if this one is silent."""
+        if scope.step in self._told:
+            self._told.remove(scope.step)
+            self._reset(scope)
 
     async def emit(self, scope: Scope, data: object) -> None:
         """Sends it soon. Each attempt begins with a word that what came before it does not count."""
         self._run.check()
-        step = json.dumps(scope.step or self._run.name)
         text = encoded(data, "what is emitted")
         if not scope.has_emitted:
-            scope.has_emitted = True
-            self._send(f'{{"step":{step},"reset":true}}')
-        self._send(f'{{"step":{step},"data":{text}}}')
+            self._reset(scope)
+        self._told.add(scope.step)
+        self._send(scope, f'"data":{text}')
         if self._unsent > _UNSENT_MAX:
             await self.sent()
 
@@ -46,8 +53,12 @@ class Emitted:
         if self._last is not None:
             await asyncio.wait([self._last])
 
-    def _send(self, event: str) -> None:
-        self._last = self._batch.send(event)
+    def _reset(self, scope: Scope) -> None:
+        scope.has_emitted = True
+        self._send(scope, '"reset":true')
+
+    def _send(self, scope: Scope, what: str) -> None:
+        self._last = self._batch.send(f'{{"step":{json.dumps(scope.step or self._run.name)},{what}}}')
         self._unsent += 1
 
     async def _call(self, events: list[str]) -> list[None]:

@@ -108,6 +108,11 @@ class Execution:
         finally:
             self.is_ended = True
 
+    def begin_attempt(self, scope: Scope) -> None:
+        """Tells those who watch that a step begins anew, if it has emitted something."""
+        if "emitted" in self.__dict__:
+            self.emitted.begin(scope)
+
     async def flush_emitted(self) -> None:
         """Returns when all is sent that the code emitted: without the lease it would be refused."""
         if "emitted" in self.__dict__ and not self.is_dropped:

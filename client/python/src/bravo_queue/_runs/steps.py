@@ -145,6 +145,7 @@ class Step:
         """Calls the function in a task of its own, whose time may be over."""
         context, scope = contextvars.copy_context(), Scope(self._run, self._key)
         context.run(SCOPE.set, scope)
+        self._run.begin_attempt(scope)
         call = Call(self._work.function, list(self._args), self._kwargs)
         attempt = context.run(asyncio.ensure_future, call.result())
         is_late = False

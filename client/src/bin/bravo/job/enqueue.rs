@@ -188,7 +188,7 @@ pub(crate) async fn run(args: Args, client: &Client, global: &Global) -> Result<
 }
 
 async fn wait(id: &str, client: &Client, global: &Global) -> Result<(), Failure> {
-    let job = JobAnswer::from(client.wait_job(id).await?);
+    let job = JobAnswer::from(client.whole_job(client.wait_job(id).await?).await?);
     show(global.output, &job, super::details)?;
     match job.state.0.as_str() {
         "succeeded" => Ok(()),

@@ -22,8 +22,10 @@ const CHUNK_BYTES: usize = 1 << 20;
 const PENDING_MAX: usize = 256;
 /// Refused lines after which no more are read: something else is wrong.
 const REFUSED_MAX: u64 = 1_000;
-/// Bytes of a line that are kept: the longest payload, its end, and one to tell that it is too long.
-const LINE_BYTES_KEPT: u64 = limits::PAYLOAD_BYTES_MAX as u64 + 3;
+/// A line is held in memory.
+const LINE_BYTES_MAX: usize = 256 << 20;
+/// Bytes of a line that are kept: the longest one, its end, and one to tell that it is too long.
+const LINE_BYTES_KEPT: u64 = LINE_BYTES_MAX as u64 + 3;
 
 /// Lines that go together.
 #[derive(Default)]
@@ -96,10 +98,12 @@ pub(super) async fn run(args: &Args, client: &Client, format: Format) -> Result<
                 break;
             }
         }
+        // The producer bounds what waits by its size there, where a large line is a short name.
+        let pending_max = if chunk.bytes > limits::PAYLOAD_BYTES_MAX { 0 } else { PENDING_MAX };
         if !chunk.jobs.is_empty() {
             pending.push_back((producer.submit(chunk.jobs.clone()).await, chunk));
         }
-        while pending.len() > PENDING_MAX && failed.is_none() {
+        while pending.len() > pending_max && failed.is_none() {
             let answer = first(&mut pending).await;
             let Some((_, chunk)) = pending.pop_front() else { break };
             failed = settle(&producer, answer, chunk, &mut tally).await.err();
@@ -216,8 +220,8 @@ fn job_of(args: &Args, template: &NewJob, mut line: Vec<u8>) -> Result<Option<Ne
     if line.is_empty() {
         return Ok(None);
     }
-    if line.len() > limits::PAYLOAD_BYTES_MAX {
-        return Err(format!("too long: a payload has at most {} bytes", limits::PAYLOAD_BYTES_MAX));
+    if line.len() > LINE_BYTES_MAX {
+        return Err(format!("too long: a line has at most {LINE_BYTES_MAX} bytes"));
     }
     if args.json_lines {
         return if is_json(&line) { Ok(Some(template.clone().json_text(line))) } else { Err("not JSON".into()) };

@@ -70,7 +70,10 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
     let client = global.client()?;
     match args.command {
         Command::Enqueue(args) => enqueue::run(*args, &client, global).await?,
-        Command::Get { id } => show(global.output, &JobAnswer::from(client.job(&id).await?), details)?,
+        Command::Get { id } => {
+            let job = client.whole_job(client.job(&id).await?).await?;
+            show(global.output, &JobAnswer::from(job), details)?;
+        }
         Command::List { search: Search { filter, order }, queue, state, project, limit, cursor } => {
             let state = state.map(|name| serde_json::from_value(name.into())).transpose();
             let state = state.map_err(|error| Failure::Usage(format!("--state: {error}")))?;

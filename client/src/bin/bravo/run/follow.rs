@@ -1,9 +1,10 @@
-//! `bravo run follow`: entries of a journal as they come.
+//! `bravo run follow`: entries of a journal, or what the run emits, as they come.
 
 use std::time::Duration;
 
-use bravo_client::Client;
 use bravo_client::json::JobAnswer;
+use bravo_client::{Client, Emitted};
+use serde_json::{Value, json};
 
 use super::journal::{entries_after, what};
 use crate::exit::Failure;
@@ -23,14 +24,34 @@ pub(super) async fn run(id: &str, client: &Client, format: Format) -> Result<(),
             (after, pause) = (entry.number, PAUSE);
             show(format, &entry, |entry| format!("{}  {}  {}\n", entry.at, entry.key, what(entry)))?;
         }
-        match job.state.0.as_str() {
-            "succeeded" => return Ok(()),
-            state if job.state.0.is_final() => {
-                let why = job.error.map_or_else(String::new, |error| format!(": {error}"));
-                return Err(Failure::No(format!("run {id} is {state}{why}")));
-            }
-            _ => tokio::time::sleep(pause).await,
+        if job.state.0.is_final() {
+            return outcome(job);
         }
+        tokio::time::sleep(pause).await;
         pause = (pause * 3 / 2).min(PAUSE_MAX);
+    }
+}
+
+/// One line for each event.
+pub(super) async fn stream(id: &str, client: &Client, format: Format) -> Result<(), Failure> {
+    let mut stream = client.run(id).stream();
+    while let Some(event) = stream.next().await? {
+        let (line, event): (_, Value) = match event {
+            Emitted::Data { step, data } => {
+                (format!("{step}  {data}\n"), json!({ "event": "data", "step": step, "data": data }))
+            }
+            Emitted::Reset { step } => (format!("{step}  begins\n"), json!({ "event": "reset", "step": step })),
+            Emitted::Missed => ("earlier events are lost\n".to_owned(), json!({ "event": "missed" })),
+        };
+        show(format, &event, |_| line)?;
+    }
+    outcome(JobAnswer::from(client.job(id).await?))
+}
+
+fn outcome(job: JobAnswer) -> Result<(), Failure> {
+    let why = job.error.map_or_else(String::new, |error| format!(": {error}"));
+    match job.state.0.as_str() {
+        "succeeded" => Ok(()),
+        state => Err(Failure::No(format!("run {} is {state}{why}", job.id))),
     }
 }

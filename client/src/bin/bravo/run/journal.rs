@@ -22,7 +22,9 @@ struct Shown {
 }
 
 pub(super) async fn run(id: &str, client: &Client, format: Format) -> Result<(), Failure> {
-    let job = JobAnswer::from(client.job(id).await?);
+    let job = client.job(id).await?;
+    // The table has neither payload nor result.
+    let job = JobAnswer::from(if format == Format::Json { client.whole_job(job).await? } else { job });
     let waits = match job.state.0.is_final() {
         true => None,
         false => Some(WhyAnswer::from(client.why(id).await?)).filter(|why| why.reason != "not_waiting"),

@@ -38,6 +38,9 @@ enum Command {
     Follow {
         /// Its id
         id: String,
+        /// Show what it emits, in place of its steps
+        #[arg(long)]
+        stream: bool,
     },
     /// Print a link by which a browser without a key follows what a run emits
     Link {
@@ -101,7 +104,8 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
         Command::Start(start) => return begin(start, &client).await,
         Command::List(list) => return waiting::run(list, &client, global.output).await,
         Command::Show { id } => return journal::run(&id, &client, global.output).await,
-        Command::Follow { id } => return follow::run(&id, &client, global.output).await,
+        Command::Follow { id, stream: false } => return follow::run(&id, &client, global.output).await,
+        Command::Follow { id, stream: true } => return follow::stream(&id, &client, global.output).await,
         Command::Link { id, ttl_ms } => {
             return show_link(client.run(id).stream_link(ttl_ms.map(Duration::from_millis)).await?, global);
         }

@@ -15,7 +15,9 @@ use super::group::Group;
 use crate::guard::Guard;
 use crate::text;
 
-const TOO_MUCH: &str = "stdout has more than 1 MiB: put what is large into an artifact, and logs into stderr";
+/// Each command's output is held in memory.
+const STDOUT_BYTES_MAX: usize = 256 << 20;
+const TOO_MUCH: &str = "stdout has more than 256 MiB: put what is large into an artifact, and logs into stderr";
 const STDERR_BYTES_KEPT: usize = 2 << 10;
 /// How long children that outlive the command may hold its output open.
 const LINGER: Duration = Duration::from_secs(1);
@@ -111,8 +113,8 @@ fn outcome(status: ExitStatus, stdout: Option<Vec<u8>>, stderr: &str) -> Result<
     let Ok(text) = str::from_utf8(&stdout) else { return Ok(Output::bytes(stdout)) };
     let text = text.trim_end_matches('\n');
     let quoted = serde_json::to_string(text)?;
-    // Quotes and escapes make it longer. As bytes it is within the limit, and a workflow reads those as the same text.
-    let is_too_long = quoted.len() > limits::PAYLOAD_BYTES_MAX;
+    // Quotes and escapes make it longer. As bytes it needs no artifact, and a workflow reads those as the same text.
+    let is_too_long = quoted.len() > limits::PAYLOAD_BYTES_MAX && stdout.len() <= limits::PAYLOAD_BYTES_MAX;
     Ok(if is_too_long { Output::bytes(text.to_owned()) } else { Output::json_text(quoted) })
 }
 
@@ -126,9 +128,9 @@ async fn feed(stdin: Option<ChildStdin>, payload: &[u8]) {
 /// All that comes, unless it is too much.
 async fn head(stdout: Option<impl AsyncRead + Unpin>, too_much: &Notify) -> Option<Vec<u8>> {
     let mut text = Vec::new();
-    let limit = limits::PAYLOAD_BYTES_MAX as u64;
+    let limit = STDOUT_BYTES_MAX as u64;
     stdout?.take(limit + 1).read_to_end(&mut text).await.ok()?;
-    if text.len() > limits::PAYLOAD_BYTES_MAX {
+    if text.len() > STDOUT_BYTES_MAX {
         // The command is stopped: it would work on in vain.
         too_much.notify_one();
         return None;

@@ -23,8 +23,8 @@ const ONE_SIGNAL: Duration = Duration::from_secs(1);
 const HELP: &str = "\
 The command gets the job's payload on stdin, and BRAVO_JOB_ID, BRAVO_LEASE_TOKEN, BRAVO_ATTEMPT, BRAVO_QUEUE, \
 BRAVO_PROJECT_ID, BRAVO_SERVER and, if it is a task, BRAVO_WORKFLOW_ID in its environment, and in BRAVO_PROGRESS what \
-an earlier attempt last told of its progress. Its stdout, up to 1 MiB, is \
-the result: as JSON if it is JSON, else as a JSON string, or as bytes if it is no UTF-8 or too long for a JSON string of 1 MiB. Its stderr goes to the \
+an earlier attempt last told of its progress. Its stdout, up to 256 MiB, is \
+the result: as JSON if it is JSON, else as a JSON string, or as bytes if it is no UTF-8 or only its quotes and escapes take it beyond 1 MiB. Its stderr goes to the \
 worker's. With another exit code than 0 the job has failed, and the end of stderr is the error.
 
 When the job is cancelled, its lease is lost or the worker is killed, the command and its children get SIGTERM, then \
