@@ -582,11 +582,8 @@ pub struct NodeRecord {
 impl Command {
     /// Whether it brings what is kept from then on, and is not part of work under way.
     pub fn brings_what_is_new(&self) -> bool {
-        use Command::{Enqueue, PutArtifact, PutSchedule, PutTemplate, StartWorkflow, StartWorkflowWith};
-        matches!(
-            self,
-            Enqueue(_) | StartWorkflow(_) | StartWorkflowWith(..) | PutTemplate(_) | PutSchedule(_) | PutArtifact(_)
-        )
+        let starts = matches!(self, Self::StartWorkflow(_) | Self::StartWorkflowWith(..) | Self::RunSchedule { .. });
+        starts || matches!(self, Self::Enqueue(_) | Self::PutTemplate(_) | Self::PutSchedule(_) | Self::PutArtifact(_))
     }
 }
 

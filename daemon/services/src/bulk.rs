@@ -19,7 +19,7 @@ use bravo_model::command::{Ack, Extend, Idempotency, Nack};
 use bravo_model::filter::Kind;
 use bravo_model::reply::LeasedJob;
 use bravo_model::view::{Order, Paging};
-use bravo_model::{Code, Command, Envelope, Name, Payload, Refusal, Reply, Time, limits, rules};
+use bravo_model::{Code, Command, Envelope, Name, Payload, Refusal, Reply, Time, limits, rules, webhook};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use tokio::sync::mpsc;
@@ -139,8 +139,17 @@ impl Held {
         else {
             return Err(Refusal::new(Code::InvalidArgument, "this job is no bulk action"));
         };
-        let mut filters = vec![filter, action.applies_to(kind).to_owned()];
-        filters.extend((kind == Kind::Jobs).then(|| format!("queue != {}", bulk::QUEUE)));
+        let mut filters = vec![action.applies_to(kind).to_owned()];
+        if kind == Kind::Jobs {
+            // Deliveries belong to projects, but who means a project's jobs does not mean them.
+            let spared = [bulk::QUEUE].into_iter().chain((!filter.contains(webhook::QUEUE)).then_some(webhook::QUEUE));
+            filters.extend(spared.map(|queue| format!("queue != {queue}")));
+        }
+        if self.job.token > 1 && action != Action::Cancel {
+            // The last page of the lease before is searched again, and what it put back may have failed again since.
+            filters.push("finished_at <= now".to_owned());
+        }
+        filters.push(filter);
         filters.extend(mandate.scope.as_ref().map(|project| format!("project = '{project}'")));
         Ok(Task { action, kind, filters, asked_at, mandate })
     }

@@ -92,3 +92,14 @@ async fn a_tick_that_ran_by_itself_is_not_filled_and_the_history_has_a_bound() {
     let runs = history("ticking").await;
     assert!(runs.len() == 500 && runs.iter().all(|run| run["cause"] == "backfill"));
 }
+
+#[tokio::test]
+async fn a_backfill_into_a_full_history_repeats_no_tick_that_it_pushes_out() {
+    make("full", json!({"cron": "* * * * *", "paused": true, "job": {"queue": "full-history"}})).await;
+    let at = |minute: u32| format!("2024-01-01T{:02}:{:02}:00Z", minute / 60, minute % 60);
+    for first in (1..=500).step_by(20) {
+        backfill("full", &at(first), &at(first + 19)).await.ok();
+    }
+    let answer = backfill("full", &at(0), &at(5)).await.ok();
+    assert_eq!((ticks(&answer["started"]).len(), ticks(&answer["existing"]).len()), (1, 5));
+}

@@ -63,7 +63,10 @@ mod tests {
         assert_eq!(refusal(&world.ask(Command::Enqueue(vec![job.clone()]))), Some(Code::InvalidArgument));
         world.run(&Envelope { scope: Some(name("p")), ..Envelope::plain(Command::StartBulk(Box::new(job), vec![7])) });
         assert_eq!(view::mandate(&world.rows, 1), Some(Mandate { scope: Some(name("p")), last_seqs: vec![7] }));
-        world.ask(Command::Purge(name(QUEUE)));
+        world.ask(Command::Cancel(1));
+        assert_eq!(refusal(&world.ask(Command::Retry(1))), Some(Code::Conflict));
+        world.at += 30 * 86_400_000;
+        world.ask(Command::Tick);
         assert_eq!(view::mandate(&world.rows, 1), None);
     }
 

@@ -28,6 +28,10 @@ impl State<'_> {
             let detail = format!("the job is a step of workflow {workflow}: retry that");
             return Err(Refusal::new(Code::Conflict, detail));
         }
+        if self.txn.contains(&table::by_seq(table::tag::BULK, seq)) {
+            // Who may retry jobs may not have such an action carried out.
+            return Err(Refusal::new(Code::Conflict, "the job is a bulk action: start another one"));
+        }
         if let Some(rival) = self.rival(&old) {
             let id = JobId { partition: self.partition, seq: rival };
             return Err(Refusal::new(Code::Conflict, format!("job {id} holds its unique key now")));

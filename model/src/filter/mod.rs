@@ -50,11 +50,14 @@ pub(crate) enum Condition {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Test {
     Exists,
+    /// The values are sorted.
     OneOf(Vec<String>),
     /// Whatever the case; the text is in lower case.
     Contains(String),
     /// On this side of the value, or equal to it if so said.
     Beyond(Ordering, bool, String),
+    /// The same of a value that is a number.
+    BeyondNumber(Ordering, bool, f64),
 }
 
 impl Filter {
@@ -157,16 +160,23 @@ impl Test {
     fn passes(&self, text: &str) -> bool {
         match self {
             Self::Exists => true,
-            Self::OneOf(values) => values.iter().any(|value| value == text),
+            Self::OneOf(values) => values.binary_search_by(|value| value.as_str().cmp(text)).is_ok(),
             Self::Contains(part) => text.to_lowercase().contains(part),
-            Self::Beyond(side, or_equal, value) => {
-                let number = |text: &str| text.parse::<f64>().ok().filter(|number| number.is_finite());
-                let order = match number(value) {
-                    Some(value) => number(text).and_then(|number| number.partial_cmp(&value)),
-                    None => Some(text.cmp(value)),
-                };
-                order.is_some_and(|order| order == *side || *or_equal && order == Ordering::Equal)
+            Self::Beyond(side, or_equal, value) => is_beyond(text.cmp(value), *side, *or_equal),
+            Self::BeyondNumber(side, or_equal, value) => {
+                number(text).is_some_and(|number| is_beyond(number.total_cmp(value), *side, *or_equal))
             }
+        }
+    }
+
+    /// The same for texts, of which those that are numbers are compared as such.
+    fn for_texts(self) -> Self {
+        match self {
+            Self::Beyond(side, or_equal, value) => match number(&value) {
+                Some(number) => Self::BeyondNumber(side, or_equal, number),
+                None => Self::Beyond(side, or_equal, value),
+            },
+            other => other,
         }
     }
 
@@ -177,6 +187,15 @@ impl Test {
             (_, Some(value)) => metadata::texts(value).iter().any(|text| self.passes(text)),
         }
     }
+}
+
+/// A finite number; adding zero takes the sign off `-0`.
+fn number(text: &str) -> Option<f64> {
+    text.parse::<f64>().ok().filter(|number| number.is_finite()).map(|number| number + 0.0)
+}
+
+fn is_beyond(order: Ordering, side: Ordering, or_equal: bool) -> bool {
+    order == side || or_equal && order == Ordering::Equal
 }
 
 #[cfg(test)]

@@ -125,20 +125,21 @@ impl Parser<'_> {
         if values.len() > limits::FILTER_VALUES_MAX {
             return Err(format!("at most {} values in a list", limits::FILTER_VALUES_MAX));
         }
+        values.sort_unstable();
         if self.takes(")") { Ok(values) } else { self.lacks(", or )") }
     }
 
     fn condition(&self, name: &str, test: Test) -> Parsed {
         if let Some(attribute) = name.strip_prefix("attributes.").filter(|name| !name.is_empty()) {
-            return Ok(Condition::Attribute(attribute.to_owned(), test));
+            return Ok(Condition::Attribute(attribute.to_owned(), test.for_texts()));
         }
         if let Some(path) = name.strip_prefix("metadata.").filter(|path| !path.is_empty()) {
-            return Ok(Condition::Metadata(path.split('.').map(str::to_owned).collect(), test));
+            return Ok(Condition::Metadata(path.split('.').map(str::to_owned).collect(), test.for_texts()));
         }
         match field::named(self.kind, name) {
             Some(Field::Id) => self.ids(test),
             Some(Field::Text(Text::State)) => self.states(name, test),
-            Some(Field::Text(field)) => Ok(Condition::Text(field, test)),
+            Some(Field::Text(field)) => Ok(Condition::Text(field, test.for_texts())),
             Some(Field::Count(field)) => numbers(name, field, test, "a whole number", |text| text.parse().ok()),
             Some(Field::Time(field)) => {
                 let what = "a time such as -2h, +30m, now, 2026-01-31 or 2026-01-31T12:00:00Z";
@@ -208,7 +209,7 @@ fn numbers(name: &str, field: Number, test: Test, what: &str, read: impl Fn(&str
     let never = || Condition::Any(Vec::new());
     Ok(match test {
         Test::Exists => within(0..=u64::MAX),
-        Test::Contains(_) => return Err(format!("{name} is no text, and does not go with ~")),
+        Test::Contains(_) | Test::BeyondNumber(..) => return Err(format!("{name} is no text, and does not go with ~")),
         Test::OneOf(values) => {
             let each = values.iter().map(|value| read(value).map(|number| within(number..=number)));
             joined(each.collect::<Parsed<_>>()?, Condition::Any)

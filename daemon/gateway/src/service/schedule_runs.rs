@@ -1,5 +1,6 @@
 //! The runs of a schedule: those that it remembers, one now, and those of past ticks.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bravo_api::Timestamp;
@@ -7,9 +8,9 @@ use bravo_api::convert::reads::Freshness;
 use bravo_api::json::{BackfillAnswer, BackfillBody, ScheduleRunAnswer, ScheduleRunListAnswer, ScheduleRunsQuery};
 use bravo_cluster::Repeat;
 use bravo_common::ids::partition_group;
-use bravo_model::schedule::{Run, Started};
+use bravo_model::schedule::{Cause, Run, Started};
 use bravo_model::workflow::WorkflowId;
-use bravo_model::{Code, Command, JobId, Name, Read, Refusal, Reply, limits, view};
+use bravo_model::{Code, Command, JobId, Name, Read, Refusal, Reply, Time, limits, view};
 
 use super::reads::{own_replica, page_limit};
 use super::schedules::{self, home, no_schedule};
@@ -74,8 +75,18 @@ pub(crate) async fn backfill(
         let (max, last) = (limits::BACKFILL_TICKS_MAX, Timestamp(last));
         return invalid(format!("to: at most {max} ticks are filled at a time, which here is up to {last}"));
     }
+    // Each run that starts pushes the oldest out of a full history, and that may be the next tick's.
+    let remembered: BTreeMap<Time, Started> = {
+        let replica = own_replica(app, call, group, Freshness::Linearizable).await?;
+        let runs = view::schedule_runs(&*replica.state.read(), name, u64::MAX, usize::MAX);
+        runs.into_iter().filter(|(_, run)| run.cause != Cause::Manual).map(|(_, run)| (run.tick, run)).collect()
+    };
     let mut answer = BackfillAnswer::default();
     for tick in ticks {
+        if let Some(started) = remembered.get(&tick) {
+            answer.existing.push(shown(partition, started));
+            continue;
+        }
         let envelope = call.envelope(None, Command::RunSchedule { name: name.clone(), tick: Some(tick) });
         match app.cluster.propose(group, &envelope, Repeat::Safe, call.deadline).await {
             Ok(Reply::ScheduleRun { started, duplicate: false }) => answer.started.push(shown(partition, &started)),

@@ -124,8 +124,8 @@ pub(crate) async fn pause(app: &Arc<App>, call: &Call, id: WorkflowId, paused: b
     change(app, call, id, Command::PauseWorkflow { seq: id.seq, paused }, Repeat::Safe, None).await
 }
 
-/// Goes on with a workflow that is over. What is left of it, and the task that it is to go on from, is held against its
-/// project's quota.
+/// Goes on with a workflow that is over. What is left of it is held against its project's quota; all of it if it is to
+/// go on from a task, on which all others may depend.
 pub(crate) async fn retry(app: &Arc<App>, call: &Call, id: WorkflowId, from: Option<Name>) -> Changed {
     let workflow = match record(app, call, id).await {
         Ok((workflow, _)) => Some(workflow),
@@ -133,7 +133,7 @@ pub(crate) async fn retry(app: &Arc<App>, call: &Call, id: WorkflowId, from: Opt
         Err(refusal) if refusal.code == Code::NotFound && call.key.is_some() => None,
         Err(refusal) => return Err(refusal),
     };
-    let jobs = |workflow: &Workflow| (u64::from(workflow.open) + u64::from(from.is_some())).max(1);
+    let jobs = |workflow: &Workflow| u64::from(if from.is_some() { workflow.tasks } else { workflow.open }).max(1);
     let added = workflow.as_ref().map(|workflow| (&workflow.project, Added { jobs: jobs(workflow), bytes: 0 }));
     let command = from.map_or(Command::RetryWorkflow(id.seq), |task| Command::RetryWorkflowFrom { seq: id.seq, task });
     change(app, call, id, command, Repeat::Never, added).await
