@@ -60,6 +60,7 @@ impl Changes {
         let Some(last) = self.last else { return Some(Change { is_busy: false, at, applied }) };
         let (since, entries) = (at - last.at, applied.saturating_sub(last.applied));
         let is_due = entries > 0 && since >= if last.is_busy { APART_WHILE_BUSY } else { APART };
-        is_due.then(|| Change { is_busy: entries as f64 > BUSY_ENTRIES_PER_SECOND * since.as_secs_f64(), at, applied })
+        let is_busy = entries as f64 > BUSY_ENTRIES_PER_SECOND * since.as_secs_f64();
+        is_due.then_some(Change { is_busy, at, applied })
     }
 }
