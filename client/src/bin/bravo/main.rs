@@ -93,7 +93,7 @@ commands! {
     guard => Guard,
     /// Look at the cluster and change its members
     cluster => Cluster,
-    /// Watch nodes, queues and workers
+    /// Watch nodes, queues, workflows, runs and scaling, and act on them
     top => Top,
     /// See how many agents there should be, set policies, and replay arrivals
     scaling => Scaling,

@@ -232,7 +232,7 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
 }
 
 /// Refuses what is no task of the workflow, or waits for nobody's approval now.
-fn awaits_approval(workflow: &proto::Workflow, task: &str) -> Result<(), Refusal> {
+pub(crate) fn awaits_approval(workflow: &proto::Workflow, task: &str) -> Result<(), Refusal> {
     let id = &workflow.id;
     let Some(found) = workflow.tasks.iter().find(|one| one.id == task) else {
         return Err(Refusal::new(Code::NotFound, format!("workflow {id} has no task {task}")));

@@ -109,7 +109,7 @@ fn took(entry: &EntryAnswer) -> String {
 }
 
 /// What an entry says, in a few words.
-pub(super) fn what(entry: &EntryAnswer) -> String {
+pub(crate) fn what(entry: &EntryAnswer) -> String {
     let json = |text: &[u8]| {
         let text = String::from_utf8_lossy(text);
         match text.char_indices().nth(VALUE_CHARS) {

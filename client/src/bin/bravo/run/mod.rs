@@ -1,8 +1,8 @@
 //! `bravo run`: start, look at, follow, answer, cancel and retry runs.
 
 mod follow;
-mod journal;
-mod waiting;
+pub(crate) mod journal;
+pub(crate) mod waiting;
 
 use std::time::Duration;
 

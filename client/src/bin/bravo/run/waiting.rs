@@ -11,9 +11,9 @@ use crate::global::Format;
 use crate::output::{Table, more, or_dash, show};
 
 /// Runs that are asked for at once.
-const ASKED_AT_ONCE: usize = 16;
+pub(crate) const ASKED_AT_ONCE: usize = 16;
 /// Why runs wait. Other jobs wait for their workflow.
-const OF_RUNS: [&str; 4] = ["answer", "signal", "child", "timer"];
+pub(crate) const OF_RUNS: [&str; 4] = ["answer", "signal", "child", "timer"];
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -1,88 +1,42 @@
-//! `bravo top`: nodes, queues and workers at a glance, each second anew.
+//! One look at nodes, queues and workers, and the text that `bravo top` prints of it without a terminal.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
-use std::io::{IsTerminal, Write};
-use std::time::Duration;
 
 use bravo_client::json::{ClusterAnswer, PartitionAnswer, QueueAnswer, QueueListAnswer, WorkerAnswer};
 use bravo_client::{Client, Error, Timestamp, proto};
 use serde::Serialize;
 
 use crate::cluster::name;
-use crate::exit::Failure;
-use crate::global::{Format, Global};
-use crate::output::{Table, or_dash, show};
+use crate::output::{Table, or_dash};
 use crate::queue::switched;
-use crate::worker::Signals;
 
-const EVERY: Duration = Duration::from_secs(1);
 /// Queues that are asked for at a time.
 const PAGE: u32 = 1_000;
 
-#[derive(clap::Args)]
-pub(crate) struct Args {
-    /// Show it once and end, as is done where standard output is no terminal
-    #[arg(long)]
-    once: bool,
-    /// How many queues, and how many workers, are shown: the busiest
-    #[arg(long, value_name = "N", default_value_t = 12)]
-    rows: usize,
-}
+pub(super) const NODE_HEAD: [&str; 6] = ["node", "state", "role", "leads", "lag", "public"];
+pub(super) const WORKER_HEAD: [&str; 6] = ["worker", "type", "busy", "node", "breaker", "queues"];
 
 /// The cluster as it was found.
 #[derive(Serialize)]
-struct Look {
-    cluster: ClusterAnswer,
-    queues: Vec<Queue>,
-    workers: Vec<WorkerAnswer>,
-    as_of: Timestamp,
+pub(super) struct Look {
+    pub(super) cluster: ClusterAnswer,
+    pub(super) queues: Vec<Queue>,
+    pub(super) workers: Vec<WorkerAnswer>,
+    pub(super) as_of: Timestamp,
 }
 
 #[derive(Serialize)]
-struct Queue {
+pub(super) struct Queue {
     #[serde(flatten)]
-    of: QueueAnswer,
+    pub(super) of: QueueAnswer,
     /// Jobs that became ready, since the look before.
-    arrived_per_second: Option<f64>,
+    pub(super) arrived_per_second: Option<f64>,
     /// Jobs that were acknowledged, likewise.
-    succeeded_per_second: Option<f64>,
+    pub(super) succeeded_per_second: Option<f64>,
 }
 
-pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
-    let client = global.client()?;
-    // Rates take two looks.
-    let mut last = look(&client, None).await?;
-    if args.once || global.output == Format::Json || !std::io::stdout().is_terminal() {
-        tokio::time::sleep(EVERY).await;
-        show(global.output, &look(&client, Some(&last)).await?, |look| look.text(args.rows))?;
-        return Ok(());
-    }
-    let mut signals = Signals::listen()?;
-    let screen = Screen::open();
-    let watch = async {
-        let mut problem = None;
-        loop {
-            screen.draw(&last.text(args.rows), problem.as_ref());
-            tokio::time::sleep(EVERY).await;
-            problem = match look(&client, Some(&last)).await {
-                Ok(next) => {
-                    last = next;
-                    None
-                }
-                // What was seen last stays, since the cluster may be back in a moment.
-                Err(error) => Some(error),
-            };
-        }
-    };
-    tokio::select! {
-        () = watch => {}
-        () = signals.next() => {}
-    }
-    Ok(())
-}
-
-async fn look(client: &Client, before: Option<&Look>) -> Result<Look, Error> {
+pub(super) async fn look(client: &Client, before: Option<&Look>) -> Result<Look, Error> {
     let (cluster, (queues, as_of), workers) = tokio::try_join!(client.cluster(), queues(client), client.workers())?;
     let known: HashMap<&str, &QueueAnswer> =
         before.into_iter().flat_map(|look| &look.queues).map(|queue| (queue.of.name.as_str(), &queue.of)).collect();
@@ -117,117 +71,110 @@ async fn queues(client: &Client) -> Result<(Vec<QueueAnswer>, Timestamp), Error>
 }
 
 impl Look {
-    fn text(&self, rows: usize) -> String {
+    /// All of it, with so many queues and workers.
+    pub(super) fn text(&self, rows: usize) -> String {
+        let head =
+            ["queue", "ready", "in/s", "done/s", "leased", "scheduled", "blocked", "dead", "oldest ms", "switches"];
+        let queues = table(&head, self.busiest_queues().into_iter().take(rows).map(Queue::cells));
+        let workers = table(&WORKER_HEAD, self.busiest_workers().into_iter().take(rows));
+        format!(
+            "cluster {}: {}\n\n{}\n{queues}{}\n{workers}{}",
+            self.cluster.name,
+            self.summary(),
+            table(&NODE_HEAD, self.nodes()),
+            left_out(self.queues.len(), rows),
+            left_out(self.workers.len(), rows),
+        )
+    }
+
+    pub(super) fn summary(&self) -> String {
         let up = self.cluster.nodes.iter().filter(|node| node.state == "up").count();
         let sum = |of: fn(&QueueAnswer) -> u64| self.queues.iter().map(|queue| of(&queue.of)).sum::<u64>();
-        let head = format!(
-            "cluster {}: {up} of {} nodes up, {} jobs ready, {} leased, {} dead, {} workers",
-            self.cluster.name,
+        format!(
+            "{up} of {} nodes up, {} jobs ready, {} leased, {} dead, {} workers",
             self.cluster.nodes.len(),
             sum(|queue| queue.ready),
             sum(|queue| queue.leased),
             sum(|queue| queue.dead),
             self.workers.len()
-        );
-        format!("{head}\n\n{}\n{}\n{}", self.nodes(), self.busiest_queues(rows), self.busiest_workers(rows))
+        )
     }
 
-    fn nodes(&self) -> String {
+    /// A row for each node, and one for the groups that nobody leads.
+    pub(super) fn nodes(&self) -> Vec<[String; 6]> {
         let groups = || self.cluster.meta.iter().chain(&self.cluster.partitions);
         let led_by = |node: Option<u64>| {
             let led = groups().filter(|group| group.leader == node).map(|group| name(group.id));
             led.collect::<Vec<_>>().join(" ")
         };
         let lag = |group: &PartitionAnswer, node| group.members.iter().find(|member| member.node == node)?.lag;
-        let mut table = Table::new(&["node", "state", "role", "leads", "lag", "public"]);
+        let mut rows = Vec::new();
         for node in &self.cluster.nodes {
             let lag = groups().filter_map(|group| lag(group, node.id)).max();
             let (id, led) = (node.id.to_string(), led_by(Some(node.id)));
-            table.row([id, node.state.clone(), node.role.clone(), led, or_dash(lag), node.public.clone()]);
+            rows.push([id, node.state.clone(), node.role.clone(), led, or_dash(lag), node.public.clone()]);
         }
         if groups().any(|group| group.leader.is_none()) {
-            table.row(["-".into(), "nobody".into(), String::new(), led_by(None)]);
+            rows.push(["-".into(), "nobody".into(), String::new(), led_by(None), String::new(), String::new()]);
         }
-        table.render()
+        rows
     }
 
-    fn busiest_queues(&self, rows: usize) -> String {
-        let head =
-            ["queue", "ready", "in/s", "done/s", "leased", "scheduled", "blocked", "dead", "oldest ms", "switches"];
-        let mut table = Table::new(&head);
+    pub(super) fn busiest_queues(&self) -> Vec<&Queue> {
         let mut queues: Vec<&Queue> = self.queues.iter().collect();
         let busy = |queue: &Queue| {
             let moved = queue.arrived_per_second.unwrap_or(0.0) + queue.succeeded_per_second.unwrap_or(0.0);
             queue.of.ready + queue.of.leased + moved.ceil() as u64
         };
         queues.sort_by_key(|queue| Reverse(busy(queue)));
-        for Queue { of, arrived_per_second, succeeded_per_second } in queues.iter().take(rows) {
-            let rate = |rate: &Option<f64>| or_dash(rate.map(|rate| format!("{rate:.1}")));
-            table.row([
-                of.name.clone(),
-                of.ready.to_string(),
-                rate(arrived_per_second),
-                rate(succeeded_per_second),
-                of.leased.to_string(),
-                of.scheduled.to_string(),
-                of.blocked.to_string(),
-                of.dead.to_string(),
-                or_dash(of.oldest_ready_ms),
-                switched(of.paused, of.draining).into(),
-            ]);
-        }
-        table.render() + &left_out(queues.len(), rows)
+        queues
     }
 
-    fn busiest_workers(&self, rows: usize) -> String {
-        let mut table = Table::new(&["worker", "type", "busy", "node", "breaker", "queues"]);
+    /// A row for each worker.
+    pub(super) fn busiest_workers(&self) -> Vec<[String; 6]> {
         let mut workers: Vec<&WorkerAnswer> = self.workers.iter().collect();
         workers.sort_by_key(|worker| Reverse(worker.in_flight));
-        for worker in workers.iter().take(rows) {
-            table.row([
+        let cells = |worker: &WorkerAnswer| {
+            [
                 worker.worker_id.clone(),
                 worker.agent_type.clone(),
                 format!("{}/{}", worker.in_flight, worker.capacity),
                 worker.node.to_string(),
                 worker.breaker.clone(),
                 worker.queues.join(" "),
-            ]);
-        }
-        table.render() + &left_out(workers.len(), rows)
+            ]
+        };
+        workers.into_iter().map(cells).collect()
     }
+}
+
+impl Queue {
+    pub(super) fn cells(&self) -> [String; 10] {
+        let Self { of, arrived_per_second, succeeded_per_second } = self;
+        let rate = |rate: &Option<f64>| or_dash(rate.map(|rate| format!("{rate:.1}")));
+        [
+            of.name.clone(),
+            of.ready.to_string(),
+            rate(arrived_per_second),
+            rate(succeeded_per_second),
+            of.leased.to_string(),
+            of.scheduled.to_string(),
+            of.blocked.to_string(),
+            of.dead.to_string(),
+            or_dash(of.oldest_ready_ms),
+            switched(of.paused, of.draining).into(),
+        ]
+    }
+}
+
+fn table<const N: usize>(head: &[&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+    let mut table = Table::new(head);
+    rows.into_iter().for_each(|row| table.row(row));
+    table.render()
 }
 
 fn left_out(all: usize, rows: usize) -> String {
     if all > rows { format!("and {} more\n", all - rows) } else { String::new() }
-}
-
-/// The terminal's other page, so that what was there comes back at the end.
-struct Screen;
-
-impl Screen {
-    /// Without a cursor, and lines that are too long are cut.
-    fn open() -> Self {
-        put("\x1b[?1049h\x1b[?25l\x1b[?7l");
-        Self
-    }
-
-    fn draw(&self, text: &str, problem: Option<&Error>) {
-        let told = problem.map_or_else(String::new, |error| format!("{error}\n"));
-        let lines: String = (told + text).lines().map(|line| format!("{line}\x1b[K\r\n")).collect();
-        put(&format!("\x1b[H{lines}\x1b[J"));
-    }
-}
-
-impl Drop for Screen {
-    fn drop(&mut self) {
-        put("\x1b[?7h\x1b[?25h\x1b[?1049l");
-    }
-}
-
-fn put(text: &str) {
-    let mut out = std::io::stdout().lock();
-    // A reader that went away has seen enough.
-    drop(out.write_all(text.as_bytes()).and_then(|()| out.flush()));
 }
 
 #[cfg(test)]
