@@ -31,8 +31,9 @@ const SAVE_PATIENCE: Duration = Duration::from_secs(5);
 pub(super) struct Brain {
     look: Look,
     pools: BTreeMap<Name, Pool>,
-    /// The nodes themselves; none before what is remembered of them was read.
-    own: Option<own::Size>,
+    /// The nodes themselves; none before what is remembered of them was read. Its models are large, and each future that
+    /// moves a brain would hold a copy of them on the stack.
+    own: Option<Box<own::Size>>,
     own_saved_at: Option<Instant>,
     scores: Scores,
 }
@@ -109,7 +110,7 @@ impl Brain {
     async fn look_at_nodes(&mut self, scaling: &Arc<Scaling>, at: Time) {
         if self.own.is_none() {
             let of = scaling.clone();
-            self.own = tokio::task::spawn_blocking(move || own::Size::resume(own_memory(&of))).await.ok();
+            self.own = tokio::task::spawn_blocking(move || Box::new(own::Size::resume(own_memory(&of)))).await.ok();
         }
         if let Some(own) = &mut self.own {
             own.look(&scaling.cluster, scaling.tick(), self.look.workflows(), at).await;
@@ -178,7 +179,7 @@ impl Brain {
                         break;
                     }
                 }
-                while Instant::now() < until && brain.own.as_mut().is_some_and(own::Size::refit) {}
+                while Instant::now() < until && brain.own.as_deref_mut().is_some_and(own::Size::refit) {}
             })
             .await;
         brain
