@@ -9,6 +9,7 @@ use bravo_api::certs;
 use bravo_cluster::Cluster;
 use bravo_common::config::{self, Config, Member, Tls};
 use bravo_common::telemetry::Telemetry;
+use bravo_services::otlp::Export;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
@@ -64,7 +65,9 @@ async fn run_all(options: Options) -> anyhow::Result<()> {
     let configs = configs(&root, options.nodes, options.port)?;
     let configs = configs.iter().map(|config| overlaid(config, &env)).collect::<anyhow::Result<Vec<_>>>()?;
     let first = configs.first().context("at least one node")?;
+    let export = Export::new(env);
     let telemetry = Telemetry::init(first)?;
+    export.start(first);
     let stop = CancellationToken::new();
     tokio::spawn(run::cancel_on_signal(stop.clone())?);
     tokio::spawn(telemetry.clone().run(stop.clone()));
@@ -74,7 +77,7 @@ async fn run_all(options: Options) -> anyhow::Result<()> {
         let is_encrypted = config.tls.as_ref().is_some_and(|tls| tls.public_cert.is_some());
         let scheme = if is_encrypted { "https" } else { "http" };
         println!("node {} at {scheme}://{}", config.node.id, config.listen.public);
-        let (telemetry, stop) = (telemetry.clone(), stop.clone());
+        let (telemetry, export, stop) = (telemetry.clone(), export.clone(), stop.clone());
         let first = config.node.id == 1;
         nodes.spawn(async move {
             let started = |cluster: &Arc<Cluster>| {
@@ -82,7 +85,7 @@ async fn run_all(options: Options) -> anyhow::Result<()> {
                     cluster.tasks.spawn_essential("loading the shipped templates", shipped::load(cluster.clone()));
                 }
             };
-            run::serve(&config, telemetry, stop, started).await
+            run::serve(&config, telemetry, &export, stop, started).await
         });
     }
     let mut result = Ok(());
@@ -91,6 +94,7 @@ async fn run_all(options: Options) -> anyhow::Result<()> {
         stop.cancel();
         result = result.and(ended.context("a node failed").and_then(|inner| inner));
     }
+    export.close().await;
     result
 }
 

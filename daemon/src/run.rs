@@ -8,6 +8,7 @@ use bravo_cluster::Cluster;
 use bravo_common::config::Config;
 use bravo_common::telemetry::{Telemetry, say_end};
 use bravo_gateway::Gateway;
+use bravo_services::otlp::Export;
 use futures_util::future::BoxFuture;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinError;
@@ -30,17 +31,22 @@ pub fn run(config: Config) -> BoxFuture<'static, anyhow::Result<()>> {
 }
 
 async fn run_alone(config: Config) -> anyhow::Result<()> {
+    let export = Export::new(std::env::vars());
     let telemetry = Telemetry::init(&config)?;
+    export.start(&config);
     let stop = CancellationToken::new();
     tokio::spawn(cancel_on_signal(stop.clone())?);
     tokio::spawn(telemetry.clone().run(stop.clone()));
-    serve(&config, telemetry, stop, end_anyway).await
+    let served = serve(&config, telemetry, &export, stop, end_anyway).await;
+    export.close().await;
+    served
 }
 
 /// Runs the node until `stop`; `started` is told of it before anybody is served.
 pub async fn serve(
     config: &Config,
     telemetry: Telemetry,
+    export: &Export,
     stop: CancellationToken,
     started: impl FnOnce(&Arc<Cluster>),
 ) -> anyhow::Result<()> {
@@ -50,7 +56,9 @@ pub async fn serve(
         () = stop.cancelled() => return Ok(()),
     };
     started(&node.cluster);
+    export.trace(&node.services);
     let gateway = Gateway::bind(node.services.clone(), config, telemetry).await?;
+    gateway.export(export);
     let [notice, patience] = [config.shutdown.notice_ms, config.shutdown.drain_ms].map(Duration::from_millis);
     // Agents, requests and leaderships have the time to drain one after the other; files take a moment to close.
     let longest = notice + 3 * patience + CLOSING;

@@ -55,6 +55,7 @@ pub mod table;
 pub mod template;
 #[cfg(test)]
 mod testing;
+pub mod trace;
 mod transition;
 pub mod txn;
 mod unique;
@@ -62,7 +63,7 @@ pub mod view;
 pub mod webhook;
 pub mod workflow;
 
-pub use apply::{apply, apply_watched};
+pub use apply::{Observed, apply, apply_observed, apply_watched};
 pub use code::{Code, Refusal};
 pub use command::{Command, Entry, Envelope};
 pub use fair::sticky_slot;

@@ -20,6 +20,7 @@ use crate::restore::Restored;
 use crate::row::{self, Flow, Lane, Loans, Meta, Stats};
 use crate::rules;
 use crate::table::{self, tag};
+use crate::trace::Tracing;
 use crate::txn::{Key, Read, Txn, Value};
 use crate::webhook;
 use crate::workflow::TaskRef;
@@ -73,6 +74,8 @@ pub(crate) struct State<'a> {
     pub(crate) over: Vec<u64>,
     /// What the entry did, if anybody watches.
     pub(crate) happened: Option<Vec<Happened>>,
+    /// The spans that the entry ended, if this replica exports traces.
+    pub(crate) tracing: Option<Tracing>,
     /// Whether the partition has runs, once the entry has asked.
     pub(crate) has_runs: Option<bool>,
     /// Webhooks, as far as the entry has met them.
@@ -131,6 +134,7 @@ impl<'a> State<'a> {
             items_see: None,
             over: Vec::new(),
             happened: None,
+            tracing: None,
             has_runs: None,
             hooks: Hooks::default(),
             ended: BTreeMap::new(),

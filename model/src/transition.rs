@@ -33,6 +33,7 @@ impl State<'_> {
             self.note(Happened::Job(event));
         }
         let Some(old) = old else { return };
+        self.trace_job(old, new);
         let queue = old.keeping.queue_number;
         if let Some(hash) = hashes.order
             && new.is_none_or(|new| new.state.is_final())
@@ -173,6 +174,7 @@ impl State<'_> {
             let (mut new, hashes) = (old.clone(), Hashes::of(&old));
             self.find_place(&mut new, &hashes);
             self.write(Some(&old), Some(&new), &hashes);
+            self.trace_turn(&new);
         }
     }
 

@@ -41,6 +41,7 @@ export interface NewWorkflow {
     template?: string;
     tasks?: readonly object[];
     input?: unknown;
+    metadata?: Record<string, unknown> | undefined;
 }
 
 /** A workflow that belongs to a run. The same key is the same workflow. */

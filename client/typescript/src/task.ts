@@ -16,6 +16,7 @@ import { named } from "./large.js";
 import { payloadOf } from "./payload.js";
 import { Run } from "./run.js";
 import { type About, register } from "./template.js";
+import { present, type Span, spanOf, traced } from "./tracing.js";
 
 /** How one run is enqueued, or one step done. */
 export interface RunOptions {
@@ -128,11 +129,13 @@ class Runs<A extends unknown[], R> implements Starter<A, R> {
         const ids = await outside(`${task.name}.start`, about, () => {
             // Within a run it is the key of the step, so that a replay makes no other jobs; or the unique key is.
             const scope = running.getStore();
-            if (scope === undefined) return this.#enqueue(cluster, jobs, `arguments/${randomUUID()}`);
+            if (scope === undefined) return this.#enqueue(cluster, jobs, `arguments/${randomUUID()}`, present());
             const { job } = scope.execution;
             const own = jobs.map((one) => ({ ...one, project_id: one.project_id ?? projectOf(job) }));
             const key = `${job.id}/${digest(scope.key)}`;
-            return this.#enqueue(cluster, own, `runs/${key}`, unique_key === undefined ? key : undefined);
+            // A repetition under that key has to be the same, so it names the run's span and not the present one.
+            const span = spanOf(job.metadata);
+            return this.#enqueue(cluster, own, `runs/${key}`, span, unique_key === undefined ? key : undefined);
         });
         return ids.map((id) => new Run<R>(cluster, id, task.read));
     };
@@ -149,11 +152,17 @@ class Runs<A extends unknown[], R> implements Starter<A, R> {
     };
 
     /** Arguments that are too large for a job are in the folder. */
-    async #enqueue(cluster: Cluster, jobs: readonly NewJob[], folder: string, key?: string): Promise<string[]> {
+    async #enqueue(
+        cluster: Cluster,
+        jobs: readonly NewJob[],
+        folder: string,
+        span: Span,
+        key?: string,
+    ): Promise<string[]> {
         const small = jobs.map(async (job, at) => {
             const json = JSON.stringify(job.payload);
             const payload = await named(cluster, job.project_id ?? "default", `${folder}/${at}`, json);
-            return payload === undefined ? job : { ...job, payload };
+            return traced(payload === undefined ? job : { ...job, payload }, span);
         });
         return await cluster.enqueue(await Promise.all(small), key);
     }

@@ -11,6 +11,7 @@ import { awaited, outside } from "./execution/outside.js";
 import type { Scope } from "./execution/scope.js";
 import { forWorkflow, wholeJson } from "./large.js";
 import type { Parent } from "./run.js";
+import { started } from "./tracing.js";
 
 /** The result of each task of a workflow, by the task's id. */
 export type Results = Record<string, unknown>;
@@ -49,7 +50,7 @@ export class Workflow<R = Results> {
         const [scope, cluster] = [parentScope(), this.#cluster()];
         if (scope === undefined) {
             const kept = await forWorkflow(cluster, () => projectOf(this.#fields), `arguments/${randomUUID()}`, input);
-            return new WorkflowRun(cluster, await cluster.workflow({ ...this.#fields, input: kept }));
+            return new WorkflowRun(cluster, await started(cluster, { ...this.#fields, input: kept }));
         }
         const key = this.#next(scope, input);
         // Its end may be in the journal before the code asks for it, which is no other way for a replay.

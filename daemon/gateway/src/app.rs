@@ -81,6 +81,8 @@ pub(crate) struct App {
     pub(crate) telemetry: Telemetry,
     /// Those of this node alone; held by whoever renders them.
     pub(crate) metrics: tokio::sync::Mutex<OfNode>,
+    /// Traces are exported, so that a caller's `traceparent` goes into what it starts.
+    pub(crate) has_traces: AtomicBool,
     /// Queue definitions as this node's replica has them.
     pub(crate) definitions: Definitions,
     /// Requests under way.
@@ -140,6 +142,7 @@ impl App {
             allow_private: config.webhooks.allow_private,
             telemetry,
             metrics: tokio::sync::Mutex::new(OfNode::new()?),
+            has_traces: AtomicBool::new(false),
             definitions: Definitions::new(config.queues.must_exist),
             in_flight: Arc::new(Semaphore::new(limits.requests_in_flight_max as usize)),
             waiting: Arc::new(Semaphore::new(limits.waiting_leases_max as usize)),

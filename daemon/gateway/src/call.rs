@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use bravo_common::config::Limits;
 use bravo_model::command::Idempotency;
+use bravo_model::trace::Context;
 use bravo_model::{Code, Command, Envelope, Refusal, limits};
+use bytes::Bytes;
 use http::HeaderMap;
 
 use super::auth::Caller;
@@ -29,6 +31,8 @@ pub(crate) struct Call {
     pub(crate) key: Option<Key>,
     /// Who it is from.
     pub(crate) caller: Caller,
+    /// The span of the caller, while traces are exported.
+    pub(crate) context: Option<Context>,
     /// What it is about, for the audit log.
     target: Arc<OnceLock<String>>,
 }
@@ -54,7 +58,7 @@ impl Call {
             }
         };
         let deadline = Instant::now() + timeout;
-        Ok(Self { deadline, timeout_given: given.is_some(), key, caller, target: Arc::default() })
+        Ok(Self { deadline, timeout_given: given.is_some(), key, caller, context: None, target: Arc::default() })
     }
 
     /// The same call, its key taken for the text in its quotes if it has some.
@@ -67,9 +71,17 @@ impl Call {
         self
     }
 
-    /// A part of this call that begins now, without a key.
+    /// A part of this call that begins now, without a key. A stream may outlive its caller's span by days, so it has none.
     pub(crate) fn part(&self, timeout: Duration) -> Self {
-        Self { deadline: Instant::now() + timeout, timeout_given: false, key: None, ..self.clone() }
+        Self { deadline: Instant::now() + timeout, timeout_given: false, key: None, context: None, ..self.clone() }
+    }
+
+    /// Puts the caller's span into metadata that names none. Idempotency keys compare requests as they were sent, so a
+    /// repetition may come from another span.
+    pub(crate) fn trace<'a>(&self, metadata: impl IntoIterator<Item = &'a mut Bytes>) {
+        if let Some(context) = &self.context {
+            context.put_into(metadata);
+        }
     }
 
     /// Notes what the call is about.

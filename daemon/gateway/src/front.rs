@@ -2,6 +2,7 @@
 //! be, how long it took.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use axum::Router;
@@ -11,6 +12,7 @@ use axum::response::IntoResponse;
 use bravo_api::problem::{named, status_of};
 use bravo_common::telemetry::events::{RequestDone, RequestShed};
 use bravo_model::audit::NewEntry;
+use bravo_model::trace::Context;
 use bravo_model::{Code, Refusal};
 use http::header::{CONTENT_TYPE, HOST, ORIGIN};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response};
@@ -196,7 +198,10 @@ impl Front {
         };
         let permit = if open { None } else { Some(self.enter()?) };
         let in_flight = InFlight(Arc::new(Mutex::new(permit)));
-        let call = Call::read(headers, path, &self.app.limits, caller)?;
+        let mut call = Call::read(headers, path, &self.app.limits, caller)?;
+        if self.app.has_traces.load(Ordering::Relaxed) {
+            call.context = context(headers);
+        }
         // A node of an earlier version takes the quotes for a part of the key, and who repeats a call may come to any.
         let call = if self.app.upgrade.build().folder >= UNQUOTED_KEYS { call.unquoted() } else { call };
         request.extensions_mut().insert(call.clone());
@@ -261,17 +266,16 @@ fn request_id(headers: &HeaderMap) -> HeaderValue {
     given.map_or_else(made, Ok).unwrap_or(HeaderValue::from_static("none"))
 }
 
-/// The trace in a `traceparent`, as W3C's Trace Context has it: version, trace, span and flags in lower-case hex.
+/// The id of the caller's trace.
 fn trace_id(headers: &HeaderMap) -> Option<HeaderValue> {
-    let mut parts = headers.get("traceparent")?.to_str().ok()?.split('-');
-    let mut hex = |digits: usize| {
-        let is_hex = |part: &&str| part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        parts.next().filter(|part| part.len() == digits).filter(is_hex)
-    };
-    let (version, trace, span, _flags) = (hex(2)?, hex(32)?, hex(16)?, hex(2)?);
-    let is_none = |part: &str| part.bytes().all(|byte| byte == b'0');
-    let is_sound = version != "ff" && !is_none(trace) && !is_none(span);
-    HeaderValue::from_str(trace).ok().filter(|_| is_sound)
+    HeaderValue::try_from(format!("{:032x}", context(headers)?.trace)).ok()
+}
+
+/// The caller's span, as W3C's Trace Context has it.
+fn context(headers: &HeaderMap) -> Option<Context> {
+    let parent = headers.get("traceparent")?.to_str().ok()?;
+    let states: Vec<_> = headers.get_all("tracestate").iter().filter_map(|state| state.to_str().ok()).collect();
+    Context::parse(parent, Some(&states.join(",")))
 }
 
 #[cfg(test)]

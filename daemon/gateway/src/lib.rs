@@ -49,6 +49,7 @@ use bravo_common::config::Config;
 use bravo_common::reload;
 use bravo_common::telemetry::Telemetry;
 use bravo_services::Services;
+use bravo_services::otlp::Export;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -83,6 +84,13 @@ impl Gateway {
         let app = App::new(services, config, telemetry)?;
         let [notice, drain] = [config.shutdown.notice_ms, config.shutdown.drain_ms].map(Duration::from_millis);
         Ok(Self { app, listener, tls, notice, drain })
+    }
+
+    /// Gives the export this node's metrics and, if it has traces, puts the contexts of callers into what they start.
+    pub fn export(&self, export: &Export) {
+        self.app.has_traces.store(export.has_traces(), Ordering::Relaxed);
+        let app = self.app.clone();
+        export.measure(&self.app.cluster, move || gauges::text(app.clone()));
     }
 
     /// The address that it is bound to.

@@ -11,6 +11,7 @@ pub mod dispatch;
 mod effects;
 pub mod ends;
 mod last_reported;
+pub mod otlp;
 pub mod scaling;
 pub mod schedules;
 pub mod streams;

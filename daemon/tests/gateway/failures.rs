@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bravo_daemon::run;
+use bravo_services::otlp::Export;
 use tokio_util::sync::CancellationToken;
 
 use crate::harness::{TELEMETRY, own_config};
@@ -11,7 +12,8 @@ use crate::harness::{TELEMETRY, own_config};
 async fn a_node_ends_when_an_essential_task_panics_and_not_for_a_request() {
     let config = own_config();
     let telemetry = TELEMETRY.get().unwrap().clone();
-    let served = run::serve(&config, telemetry, CancellationToken::new(), |cluster| {
+    let export = Export::default();
+    let served = run::serve(&config, telemetry, &export, CancellationToken::new(), |cluster| {
         cluster.tasks.spawn_request(async { panic!("one request") });
         cluster.tasks.spawn_essential("timers of nobody", async { panic!("on purpose") });
     });

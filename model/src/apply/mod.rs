@@ -47,6 +47,7 @@ use crate::reply::{Effect, ItemResult, Outcome, Reply};
 use crate::rules::{self, Rules};
 use crate::state::State;
 use crate::table;
+use crate::trace::{Sampler, Traced, Tracing};
 use crate::txn::Txn;
 
 /// Applies an entry to the tables of `partition` (`u16::MAX` for the meta group): the only way that
@@ -60,12 +61,35 @@ pub fn apply(txn: &mut impl Txn, partition: u16, entry: &Entry) -> Vec<Outcome> 
 
 /// The same, and what happened to jobs and workflows, for those who watch.
 pub fn apply_watched(txn: &mut impl Txn, partition: u16, entry: &Entry) -> (Vec<Outcome>, Vec<Happened>) {
+    let (outcomes, observed) = apply_observed(txn, partition, entry, true, None);
+    (outcomes, observed.happened.unwrap_or_default())
+}
+
+/// What was asked for beside the outcomes of an entry. The rows are the same without it.
+#[derive(Debug)]
+pub struct Observed {
+    /// Its events, if somebody watches.
+    pub happened: Option<Vec<Happened>>,
+    /// The spans that it ended, if there is a sampler.
+    pub traced: Option<Traced>,
+}
+
+/// The same as [`apply`], with events or spans or both.
+pub fn apply_observed(
+    txn: &mut impl Txn,
+    partition: u16,
+    entry: &Entry,
+    is_watched: bool,
+    sampler: Option<Sampler>,
+) -> (Vec<Outcome>, Observed) {
     let mut state = State::open(txn, partition, entry.at);
-    state.happened = Some(Vec::new());
+    state.happened = is_watched.then(Vec::new);
+    state.tracing = sampler.map(|sampler| Tracing { sampler, traced: Traced::default() });
     let outcomes = entry.commands.iter().map(|bytes| state.apply(bytes)).collect();
-    let happened = state.happened.take().unwrap_or_default();
+    let traced = state.tracing.take().map(|tracing| tracing.traced);
+    let observed = Observed { happened: state.happened.take(), traced };
     state.close();
-    (outcomes, happened)
+    (outcomes, observed)
 }
 
 type Answer = Result<Reply, Refusal>;

@@ -126,6 +126,18 @@ pub struct Wait {
     pub question: Option<Question>,
 }
 
+impl Wait {
+    /// What it is for, as a reason of [`Why`](crate::view::Why).
+    pub(crate) const fn reason(&self) -> &'static str {
+        match self.on {
+            On::Time => "timer",
+            On::Child => "child",
+            On::Signal(_) if self.question.is_some() => "answer",
+            On::Signal(_) => "signal",
+        }
+    }
+}
+
 /// What a wait is for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum On {

@@ -131,12 +131,12 @@ pub(super) fn why_parked(rows: &(impl Read + ?Sized), seq: u64) -> Option<Why> {
         0 => String::new(),
         more => format!(", or for one of {more} others"),
     };
-    let (reason, what) = match &first.on {
-        On::Time => ("timer", "for the end of a pause".to_owned()),
-        On::Child => ("child", format!("for its child {:?}", first.key)),
-        On::Signal(name) if first.question.is_some() => ("answer", format!("for the answer to {name:?}")),
-        On::Signal(name) => ("signal", format!("for the signal {name:?}")),
+    let what = match &first.on {
+        On::Time => "for the end of a pause".to_owned(),
+        On::Child => format!("for its child {:?}", first.key),
+        On::Signal(name) if first.question.is_some() => format!("for the answer to {name:?}"),
+        On::Signal(name) => format!("for the signal {name:?}"),
     };
     let until = waits.iter().filter_map(|wait| wait.until).min();
-    Some(because(reason, format!("it waits {what}{more}"), until))
+    Some(because(first.reason(), format!("it waits {what}{more}"), until))
 }

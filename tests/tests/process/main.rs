@@ -18,6 +18,7 @@ mod full_disk;
 mod kills;
 mod links;
 mod members;
+mod otlp;
 mod pauses;
 mod power;
 mod repeats;

@@ -14,6 +14,7 @@ from ._run import Run
 from ._runs.home import at_home
 from ._runs.outside import as_step
 from ._runs.scope import Scope, digest, present
+from ._tracing import traced
 
 if TYPE_CHECKING:
     from ._task import Task
@@ -46,7 +47,7 @@ async def _enqueue(task: Task[Any, Any, Any], payloads: list[str], folder: str, 
     cluster, scope = task._app._cluster(), present()
     project = task._app._project or (None if scope is None else scope.run.journal.project)
     fields = task._fields if project is None else task._fields | {"project_id": project}
-    start = encoded(fields, "a job's options")[:-1]
+    start = encoded(traced(fields, is_repeated=key is not None), "a job's options")[:-1]
     jobs = []
     for place, payload in enumerate(payloads):
         payload = await artifacts.kept(cluster, project or "default", f"{folder}/{place}", payload)

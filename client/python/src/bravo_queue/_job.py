@@ -15,6 +15,7 @@ from ._runs.execution import CANCELLED, LOST, Execution
 from ._runs.failure import text
 from ._runs.journal import Journal
 from ._task import Task
+from ._tracing import within
 
 log = logging.getLogger("bravo_queue")
 
@@ -71,7 +72,8 @@ class Job:
         if task._timeout_s is not None:
             timer = asyncio.get_running_loop().call_later(task._timeout_s, self.stop, LATE)
         try:
-            await self._do(task, *arguments)
+            with within(self._leased["metadata"]):
+                await self._do(task, *arguments)
         finally:
             if timer is not None:
                 timer.cancel()

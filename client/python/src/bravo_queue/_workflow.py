@@ -17,6 +17,7 @@ from ._payload import text_of
 from ._runs.home import at_home
 from ._runs.outside import awaited, outside
 from ._runs.scope import Scope, digest, present
+from ._tracing import started
 
 if TYPE_CHECKING:
     from ._app import App
@@ -56,9 +57,14 @@ class Workflow:
             id = await self._start_child(scope, key, input, True)
             return WorkflowRun(self._app, id, parent=(scope.run.journal.id, key))
         project = self._app._project
-        fields = self._fields if project is None else self._fields | {"project_id": project}
-        body = await self._body(fields, text_of(input, _INPUT), project or "default", f"arguments/{uuid.uuid4()}")
-        answer = await self._app._cluster().call("POST", _PATH, body)
+        plain = self._fields if project is None else self._fields | {"project_id": project}
+        text, path = text_of(input, _INPUT), f"arguments/{uuid.uuid4()}"
+
+        async def send(fields: Mapping[str, Any]) -> Any:
+            body = await self._body(fields, text, project or "default", path)
+            return await self._app._cluster().call("POST", _PATH, body)
+
+        answer = await started(send, plain)
         return WorkflowRun(self._app, answer["id"])
 
     def options(self, *, key: str) -> Workflow:

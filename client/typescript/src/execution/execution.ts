@@ -13,6 +13,7 @@ import { Cancelled } from "../errors.js";
 import { jsonOf } from "../json.js";
 import { named, whole } from "../large.js";
 import { argumentsOf } from "../payload.js";
+import { within } from "../tracing.js";
 import { Activity } from "./activity.js";
 import { Holder } from "./holder.js";
 import type { Journal } from "./journal.js";
@@ -82,7 +83,8 @@ export class Execution {
             }
             const { cluster, job } = this;
             const payload = await whole(cluster, projectOf(job), job.payload, job.workflow_id != null);
-            const value = await this.#root.run(() => this.task.call(...argumentsOf({ ...job, payload })));
+            const call = (): unknown => this.task.call(...argumentsOf({ ...job, payload }));
+            const value = await this.#root.run(() => within(job.metadata, call));
             await this.speech.end();
             const json = jsonOf(value);
             // In a workflow too it is one artifact: earlier libraries that read it look for no names within.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bravo_common::telemetry::events::{BatchApplied, SnapshotMade, SnapshotPutOff};
-use bravo_model::{Reply, apply, apply_watched, rules};
+use bravo_model::{Observed, Reply, apply_observed, rules};
 use bravo_storage::blob::Space;
 use bravo_storage::snapshot::{Base, SnapshotFile, SnapshotName, SnapshotWriter};
 use bravo_storage::state::{EngineError, Frozen};
@@ -19,7 +19,7 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::replica::Replica;
+use super::replica::{Replica, Tracer};
 use crate::raft_types::alias::{LogId, Snapshot, SnapshotMeta, StoredMembership};
 use crate::raft_types::stored;
 use crate::raft_types::{Applied, Batch, TypeConfig};
@@ -111,17 +111,15 @@ impl Machine {
         let unknown = || EngineError::Unreadable(format!("the format of entry {index}"));
         let entry = batch.decode().ok_or_else(unknown).map_err(|error| self.replica.fail(error))?;
         let started = Instant::now();
+        let tracer = self.replica.tracer();
+        let sampler = tracer.map(Tracer::sampler);
         let mut state = self.replica.state.write();
         // Dropped before the lock, so that after a panic nobody reads a half-applied entry.
         let _whole = Whole(&self.replica);
         let bytes = state.bytes();
         let (partition, feed) = (self.replica.partition, &self.replica.feed);
-        let (outcomes, happened) = if feed.is_wanted() {
-            let (outcomes, happened) = apply_watched(&mut *state, partition, &entry);
-            (outcomes, Some(happened))
-        } else {
-            (apply(&mut *state, partition, &entry), None)
-        };
+        let (outcomes, Observed { happened, traced }) =
+            apply_observed(&mut *state, partition, &entry, feed.is_wanted(), sampler);
         state.set_applied(index);
         state.give_back(bytes);
         // An unreadable row or command was treated as absent, so the result may be wrong and must not be answered.
@@ -132,6 +130,9 @@ impl Machine {
         match happened {
             Some(happened) => feed.note(partition, index, happened),
             None => feed.pass_over(partition, index),
+        }
+        if let Some((tracer, traced)) = tracer.zip(traced) {
+            tracer.take(partition, traced);
         }
         // Later than the entry's stamp where rows came from a cluster whose time was ahead.
         self.replica.clock.at_least(now);

@@ -9,6 +9,7 @@ use bravo_common::ids::{GroupId, NodeId, group_name, group_partition};
 use bravo_common::telemetry::events::{WebhookDelivered, WorkflowEnded};
 use bravo_common::time::wall_clock;
 use bravo_model::rules::{self, Rules};
+use bravo_model::trace::{Sampler, Traced};
 use bravo_model::{Effect, Time};
 use bravo_storage::cache::PayloadCache;
 use bravo_storage::state::{EngineError, StateStore};
@@ -26,6 +27,14 @@ use crate::disk_space::DiskSpace;
 use crate::events::Feed;
 use crate::protocol::Condition;
 use crate::raft::state::State;
+
+/// Takes the spans of the entries that this node applies as leader. Applying waits for both calls.
+pub trait Tracer: Send + Sync {
+    /// Which work is traced.
+    fn sampler(&self) -> Sampler;
+    /// An entry of the partition was applied.
+    fn take(&self, partition: u16, traced: Traced);
+}
 
 /// What this node has of a group: shared by openraft's state machine, which fills it, and all who read it.
 pub struct Replica {
@@ -64,6 +73,8 @@ pub struct Replica {
     effects: Effects,
     /// What happens, for those who watch.
     pub(super) feed: Arc<Feed>,
+    /// Who takes spans, if traces are exported.
+    tracer: OnceLock<Arc<dyn Tracer>>,
     /// Wakes whoever brings partitions to the newest queue definitions.
     pub definitions_changed: Notify,
 }
@@ -100,8 +111,19 @@ impl Replica {
             failed: OnceLock::new(),
             effects,
             feed,
+            tracer: OnceLock::new(),
             definitions_changed: Notify::new(),
         })
+    }
+
+    /// Hands spans to this tracer from now on. The first one stays.
+    pub fn trace(&self, tracer: Arc<dyn Tracer>) {
+        let _ = self.tracer.set(tracer);
+    }
+
+    /// Who takes the spans of the next entry. A follower makes none, and so neither does a replay.
+    pub(super) fn tracer(&self) -> Option<&dyn Tracer> {
+        self.tracer.get().filter(|_| self.is_leader()).map(Arc::as_ref)
     }
 
     /// Notes why the replica cannot go on, for whoever asks why the node ended.

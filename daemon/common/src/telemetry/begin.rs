@@ -57,6 +57,8 @@ const KNOWN: &[(&str, &[Values])] = &[
             ("served_by", &["replica", "leader"]),
         ],
     ),
+    (metric::OTLP_SENT, &[SIGNALS]),
+    (metric::OTLP_DROPPED, &[SIGNALS, ("reason", &["queue_full", "unreachable", "rejected"])]),
     (metric::RUN_OPERATIONS, &[("operation", &["entry", "park", "child", "signal", "answer"])]),
     (metric::SCALING_DECISIONS, &[("by", &["forecast", "fallback"])]),
     (metric::SCALING_FAILURES, &[("actuator", &["process", "systemd", "kubernetes", "command"])]),
@@ -66,6 +68,7 @@ const KNOWN: &[(&str, &[Values])] = &[
     ),
 ];
 
+const SIGNALS: Values = ("signal", &["traces", "metrics", "logs"]);
 const PAYLOADS: &[Values] = &[("cache", &["payloads"]), ("tier", &["pages", "memory", "disk"])];
 const CHUNKS: &[Values] = &[("cache", &["chunks"]), ("tier", &["memory", "disk"])];
 const TEMPLATES: &[Values] = &[("cache", &["templates"]), ("tier", &["memory"])];

@@ -3,12 +3,14 @@
 //! Events of the hot path stand for a batch, never for a single job, and write no line above `debug`.
 
 mod artifacts;
+mod export;
 mod jobs;
 mod replicas;
 mod requests;
 mod scaling;
 
 pub use artifacts::*;
+pub use export::*;
 pub use jobs::*;
 pub use replicas::*;
 pub use requests::*;

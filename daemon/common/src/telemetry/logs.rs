@@ -1,11 +1,14 @@
 //! Log lines: to standard error, as text or JSON.
 
 use super::TelemetryError;
+use super::copies::Copies;
 use crate::config::{Format, Level, Log};
 use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
 
 /// Whether all that this process writes to standard error is JSON.
 static IS_JSON: AtomicBool = AtomicBool::new(false);
@@ -16,8 +19,8 @@ pub(super) fn init(log: &Log, rust_log: Option<&str>) -> Result<(), TelemetryErr
     let filter = filter(log.level, rust_log)?;
     let lines = fmt().with_env_filter(filter).with_writer(std::io::stderr);
     let installed = match log.format {
-        Format::Text => lines.with_ansi(std::io::stderr().is_terminal()).try_init(),
-        Format::Json => lines.json().flatten_event(true).with_current_span(false).try_init(),
+        Format::Text => lines.with_ansi(std::io::stderr().is_terminal()).finish().with(Copies).try_init(),
+        Format::Json => lines.json().flatten_event(true).with_current_span(false).finish().with(Copies).try_init(),
     };
     installed.map_err(|_| TelemetryError::AlreadyInstalled)?;
     if log.format == Format::Json {

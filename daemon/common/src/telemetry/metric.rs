@@ -240,6 +240,11 @@ metrics! {
     /// Entries of the audit log that could not be written: there was no leader in time, or too many callers were turned
     /// away at once.
     AUDIT_LOST = "bravo_audit_lost_total", Counter, "entries", [];
+    /// Spans, data points and log lines that the receiver of [OpenTelemetry](tracing.md) took; `signal` is `traces`,
+    /// `metrics` or `logs`.
+    OTLP_SENT = "bravo_otlp_sent_total", Counter, "items", ["signal"];
+    /// Those that were lost: `queue_full`, `unreachable` after the last try, or `rejected` by the receiver.
+    OTLP_DROPPED = "bravo_otlp_dropped_total", Counter, "items", ["signal", "reason"];
     /// Always 1; the label tells the version.
     BUILD_INFO = "bravo_build_info", Gauge, "", ["version"];
     /// When this process started, in seconds since 1970.

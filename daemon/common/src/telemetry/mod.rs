@@ -4,6 +4,7 @@
 //! and a metric is decided there and nowhere else. Metrics are declared in `metric`.
 
 mod begin;
+pub mod copies;
 pub mod events;
 mod labels;
 mod logs;

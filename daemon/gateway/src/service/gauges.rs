@@ -34,8 +34,15 @@ fn begin_flows(app: &App, group: &Group) {
     }
 }
 
+/// All metrics of this node, in Prometheus' text format.
+pub(crate) async fn text(app: Arc<App>) -> String {
+    // Anybody may ask, and each time all queues are counted: one after the other.
+    let own = app.metrics.lock().await;
+    app.telemetry.render(&own, || refresh(&app))
+}
+
 /// Writes the gauges of partitions, queues, breakers, agents and backups.
-pub(crate) fn refresh(app: &App) {
+fn refresh(app: &App) {
     let mut queues: BTreeMap<Name, Vec<(JobState, u64)>> = BTreeMap::new();
     let mut led: BTreeMap<u32, Flows> = BTreeMap::new();
     let mut oldest: BTreeMap<Name, u64> = BTreeMap::new();

@@ -72,6 +72,7 @@ impl State<'_> {
     }
 
     pub(super) fn drop_wait(&mut self, job: &Job, run: &mut Run, wait: &Wait) {
+        self.trace_wait(job, wait);
         self.txn.delete(&table::run::named(tag::WAIT, job.seq, &wait.key));
         if wait.question.is_some() {
             self.txn.delete(&table::run::question(&job.project, job.seq, wait));

@@ -40,6 +40,7 @@ impl State<'_> {
         task.error = detail.clone();
         task.finished_at = Some(self.now());
         self.put_task(at, &task);
+        self.trace_task(at, &task);
         if let Ending::Passed(Some(result)) = &ending {
             self.put_text(table::of_task(tag::OUTPUT, at), result);
         }
@@ -214,6 +215,7 @@ impl State<'_> {
             _ => EventKind::WorkflowFailed,
         };
         self.event(workflow.seq, kind, None, workflow.error.clone());
+        self.trace_workflow(&workflow);
         match workflow.parent {
             Some(parent) => {
                 let is_wanted = self.phase(parent.workflow) == Some(Phase::Forward);

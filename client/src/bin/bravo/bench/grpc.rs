@@ -37,7 +37,7 @@ pub(super) fn produce(plan: &Arc<Plan>, clients: &[Client], record: &Arc<Record>
 async fn producing(plan: Arc<Plan>, producer: Producer, record: Arc<Record>) {
     let full = || plan.works() && record.open() >= plan.open_max;
     while let Some(due_us) = record.starter().next(full).await {
-        let job = NewJob::new(&plan.queue).json_text(record.payload(due_us));
+        let job = NewJob::new(&plan.queue).json_text(record.payload(due_us)).metadata_text(plan.metadata());
         let taken = match plan.batch {
             1 => producer.enqueue(job).await.map(|_| 1),
             batch => producer.enqueue_many(vec![job; batch]).await.map(|jobs| jobs.len() as u64),

@@ -97,6 +97,9 @@ pub(crate) struct Args {
     /// Jobs to enqueue first, of low priority, for the effect of size, or to be read (then 10,000 unless given)
     #[arg(long, value_name = "N")]
     preload: Option<u64>,
+    /// Give the jobs of each call a traceparent of their own, as a producer that traces does
+    #[arg(long)]
+    traceparent: bool,
     /// Measure the CPU time of these processes
     #[arg(long, value_name = "PID,..", value_delimiter = ',', conflicts_with = "daemon_cpu")]
     daemon_pids: Vec<u32>,
@@ -132,6 +135,7 @@ pub(super) struct Plan {
     pub(super) queue: String,
     pub(super) open_max: u64,
     pub(super) preload: u64,
+    traceparent: bool,
     pub(super) daemons: Option<Daemons>,
     /// Distinguishes the jobs of this run from others in the queue.
     pub(super) run: u16,
@@ -145,6 +149,9 @@ impl Plan {
         let jobs = args.mode.enqueues();
         if !jobs && args.batch > 1 {
             return Err(Failure::Usage("--batch is for jobs that are enqueued".into()));
+        }
+        if !jobs && args.traceparent {
+            return Err(Failure::Usage("--traceparent is for jobs that are enqueued".into()));
         }
         let transport = if jobs { args.transport } else { Transport::Rest };
         if transport == Transport::Rest && global.servers.iter().any(|url| url.starts_with("https:")) {
@@ -176,9 +183,19 @@ impl Plan {
                 Mode::Read => args.preload.unwrap_or(READ).max(1),
                 _ => args.preload.unwrap_or(0),
             },
+            traceparent: args.traceparent,
             daemons,
             run,
         })
+    }
+
+    /// The metadata of the next call's jobs; empty for none.
+    pub(super) fn metadata(&self) -> String {
+        if !self.traceparent {
+            return String::new();
+        }
+        let (trace, span) = (rand::random::<u128>().max(1), rand::random::<u64>().max(1));
+        format!(r#"{{"traceparent":"00-{trace:032x}-{span:016x}-01"}}"#)
     }
 
     /// A plan for each stage, or a single one. All use the same queue.

@@ -87,7 +87,7 @@ impl Ask {
         let mut ids = Vec::new();
         while (ids.len() as u64) < plan.preload {
             let batch = PRELOAD_BATCH.min(plan.preload - ids.len() as u64);
-            let body = body(&plan.queue, &payload, batch as usize);
+            let body = body(&plan.queue, &payload, "", batch as usize);
             let (status, answer) = http.call(Method::POST, &url, body).await?;
             if !status.is_success() {
                 return Err(format!("{url}: {status}: {}", String::from_utf8_lossy(&answer)));
@@ -102,7 +102,7 @@ impl Ask {
     fn call(&self, plan: &Plan, url: &str, record: &Record, due_us: u64, k: usize) -> (Method, String, Bytes) {
         match self {
             Self::Enqueue => {
-                let body = body(&plan.queue, &record.payload(due_us), plan.batch);
+                let body = body(&plan.queue, &record.payload(due_us), &plan.metadata(), plan.batch);
                 (Method::POST, format!("{url}/api/v1/jobs"), body)
             }
             Self::Read(ids) => (Method::GET, format!("{url}/api/v1/jobs/{}", ids[k % ids.len()]), Bytes::new()),
@@ -236,8 +236,9 @@ impl Caller {
 }
 
 /// The body of an enqueue call. Queue names and payloads need no escapes.
-fn body(queue: &str, payload: &[u8], batch: usize) -> Bytes {
-    let mut text = Vec::with_capacity((payload.len() + queue.len() + 32) * batch + 16);
+fn body(queue: &str, payload: &[u8], metadata: &str, batch: usize) -> Bytes {
+    let end = if metadata.is_empty() { "}".to_owned() } else { format!(",\"metadata\":{metadata}}}") };
+    let mut text = Vec::with_capacity((payload.len() + queue.len() + end.len() + 32) * batch + 16);
     if batch > 1 {
         text.extend_from_slice(b"{\"jobs\":[");
     }
@@ -245,7 +246,7 @@ fn body(queue: &str, payload: &[u8], batch: usize) -> Bytes {
         if number > 0 {
             text.push(b',');
         }
-        for part in [&b"{\"queue\":\""[..], queue.as_bytes(), b"\",\"payload\":", payload, b"}"] {
+        for part in [&b"{\"queue\":\""[..], queue.as_bytes(), b"\",\"payload\":", payload, end.as_bytes()] {
             text.extend_from_slice(part);
         }
     }
@@ -266,8 +267,9 @@ mod tests {
 
     #[test]
     fn bodies_are_json() {
-        assert_eq!(&body("q", b"\"x\"", 1)[..], br#"{"queue":"q","payload":"x"}"#);
-        assert_eq!(&body("q", b"1", 2)[..], br#"{"jobs":[{"queue":"q","payload":1},{"queue":"q","payload":1}]}"#);
+        assert_eq!(&body("q", b"\"x\"", "", 1)[..], br#"{"queue":"q","payload":"x"}"#);
+        assert_eq!(&body("q", b"1", "{}", 1)[..], br#"{"queue":"q","payload":1,"metadata":{}}"#);
+        assert_eq!(&body("q", b"1", "", 2)[..], br#"{"jobs":[{"queue":"q","payload":1},{"queue":"q","payload":1}]}"#);
     }
 
     #[test]

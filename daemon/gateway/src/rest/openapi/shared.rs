@@ -28,7 +28,8 @@ pub(super) fn request_header(name: &str) -> Option<Value> {
             text("Echoed, if it is of up to 128 visible characters; else one is made.", json!({ "type": "string" }))
         }
         "traceparent" => text(
-            "W3C's Trace Context. Without an X-Request-Id the trace's id is the request's.",
+            "W3C's Trace Context. Without an X-Request-Id the trace's id is the request's. While traces are exported, it is \
+             added to the metadata of the jobs or the workflow that the request starts.",
             json!({ "type": "string" }),
         ),
         _ => return None,

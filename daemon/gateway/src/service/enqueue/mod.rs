@@ -41,6 +41,7 @@ pub(crate) async fn enqueue(
     digest: impl FnOnce() -> [u8; 16],
 ) -> Result<proto::EnqueueResponse, Refusal> {
     check(app, call, &jobs)?;
+    call.trace(jobs.iter_mut().map(|job| &mut job.metadata));
     match Keyed::of(app, call, &jobs, digest) {
         None => {
             let permit = match Permit::get(app, &jobs) {

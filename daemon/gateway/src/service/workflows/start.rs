@@ -13,7 +13,7 @@ use bravo_cluster::{Repeat, homes};
 use bravo_common::ids::partition_group;
 use bravo_model::command::{Idempotency, When};
 use bravo_model::workflow::{NewTask, NewWorkflow, Plan, TemplateRef, cost};
-use bravo_model::{Code, Command, Name, Refusal, Reply, limits};
+use bravo_model::{Code, Command, Name, Refusal, Reply, limits, rules};
 use bytes::Bytes;
 use serde_json::Value;
 
@@ -36,7 +36,11 @@ pub(crate) async fn start(
 ) -> Result<proto::WorkflowStatusResponse, Rejection> {
     let project = convert::project(&request.project_id)?;
     call.caller.may_write(&project)?;
-    let metadata = metadata(&request)?;
+    let mut metadata = metadata(&request)?;
+    // Earlier rules refuse a workflow with metadata, and a header must not be the reason for that.
+    if app.cluster.rules() >= rules::ATTRIBUTES {
+        call.trace([&mut metadata]);
+    }
     let prepared = match prepare(app, call, request).await {
         Ok(new) => charged(app, new).await.map_err(Into::into),
         Err(rejection) => Err(rejection),

@@ -1,0 +1,131 @@
+//! W3C's Trace Context, as it travels in metadata: the members `traceparent` and `tracestate`.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde::de::{Deserializer, MapAccess, Visitor};
+use serde_json::value::RawValue;
+
+use crate::finish::with_members;
+use crate::limits;
+
+/// The longest `tracestate` that is passed on, as the standard asks.
+const STATE_BYTES_MAX: usize = 512;
+/// Version, trace, span and flags, with dashes between.
+const PARENT_BYTES: usize = 55;
+
+/// A caller's span.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Context {
+    /// The trace's id.
+    pub trace: u128,
+    /// The span's id.
+    pub span: u64,
+    /// The lowest bit says that the caller records the trace.
+    pub flags: u8,
+    /// What vendors pass along.
+    pub state: Option<Arc<str>>,
+}
+
+impl Context {
+    /// Reads the two headers; none if the first is not sound.
+    pub fn parse(traceparent: &str, tracestate: Option<&str>) -> Option<Self> {
+        let (known, later) = traceparent.as_bytes().split_at_checked(PARENT_BYTES)?;
+        let version = hex(&known[..2])?;
+        // Later versions may have more fields.
+        let is_whole = later.first().is_none_or(|next| version > 0 && *next == b'-');
+        if version == 0xff || !is_whole || [2, 35, 52].iter().any(|at| known[*at] != b'-') {
+            return None;
+        }
+        let trace = u128::from(hex(&known[3..19])?) << 64 | u128::from(hex(&known[19..35])?);
+        let (span, flags) = (hex(&known[36..52])?, hex(&known[53..])? as u8);
+        let is_decent = |state: &&str| {
+            (1..=STATE_BYTES_MAX).contains(&state.len()) && state.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+        };
+        let state = tracestate.filter(is_decent).map(Arc::from);
+        (trace != 0 && span != 0).then_some(Self { trace, span, flags, state })
+    }
+
+    /// The one in a job's or a workflow's metadata.
+    pub fn of(metadata: &[u8]) -> Option<Self> {
+        // Most metadata of traced jobs is exactly this, and a leader reads it twice for each.
+        if let Some(alone) = metadata.strip_prefix(br#"{"traceparent":""#).and_then(|rest| rest.strip_suffix(br#""}"#))
+            && alone.len() == PARENT_BYTES
+        {
+            return Self::parse(str::from_utf8(alone).ok()?, None);
+        }
+        let Members { parent, state } = Members::of(metadata)?;
+        let text = |raw: &RawValue| serde_json::from_str::<String>(raw.get()).ok();
+        Self::parse(&text(parent?)?, state.and_then(text).as_deref())
+    }
+
+    /// Adds itself as the last members of each metadata that names no context and has room for one.
+    pub fn put_into<'a>(&self, all: impl IntoIterator<Item = &'a mut Bytes>) {
+        let mut members = format!(r#""traceparent":"00-{:032x}-{:016x}-{:02x}""#, self.trace, self.span, self.flags);
+        if let Some(state) = &self.state {
+            members = format!(r#"{members},"tracestate":{}"#, serde_json::Value::from(&**state));
+        }
+        let alone = with_members(&Bytes::new(), &members);
+        for metadata in all {
+            if metadata.is_empty() {
+                *metadata = alone.clone();
+            } else if metadata.len() + alone.len() <= limits::METADATA_BYTES_MAX
+                && Members::of(metadata).is_some_and(|own| own.parent.is_none() && own.state.is_none())
+            {
+                *metadata = with_members(metadata, &members);
+            }
+        }
+    }
+}
+
+/// Up to 16 digits in lower case.
+fn hex(digits: &[u8]) -> Option<u64> {
+    // Without a branch for each digit, which random ids would make the processor guess wrong.
+    let (mut number, mut is_sound) = (0, true);
+    for digit in digits {
+        is_sound &= digit.is_ascii_digit() | matches!(digit, b'a'..=b'f');
+        number = number << 4 | u64::from((digit & 0xf) + 9 * (digit >> 6));
+    }
+    is_sound.then_some(number)
+}
+
+/// The two members of a JSON object. Of several with one name the last counts.
+#[derive(Default)]
+struct Members<'a> {
+    parent: Option<&'a RawValue>,
+    state: Option<&'a RawValue>,
+}
+
+#[derive(Deserialize)]
+struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
+
+impl<'a> Members<'a> {
+    fn of(metadata: &'a [u8]) -> Option<Self> {
+        if metadata.is_empty() {
+            return None;
+        }
+        serde_json::Deserializer::from_slice(metadata).deserialize_map(Self::default()).ok()
+    }
+}
+
+impl<'a> Visitor<'a> for Members<'a> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some((Key(key), value)) = map.next_entry::<Key<'a>, &RawValue>()? {
+            match &*key {
+                "traceparent" => self.parent = Some(value),
+                "tracestate" => self.state = Some(value),
+                _ => {}
+            }
+        }
+        Ok(self)
+    }
+}
