@@ -5,7 +5,7 @@ use bravo_scaling::{Controller, Observation, Settings};
 
 /// The first day of a load to work with.
 fn day(family: &str) -> Trace {
-    let mut trace = FAMILIES.iter().find(|own| own.name == family).unwrap().trace(1);
+    let mut trace = FAMILIES.iter().find(|own| own.name == family).expect("a family").trace(1);
     trace.counts.truncate(5760);
     trace.services.truncate(5760);
     trace

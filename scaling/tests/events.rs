@@ -13,7 +13,7 @@ fn event(name: &str, from_min: u32, until_min: u32, factor: f64) -> Event {
 fn jobs(minutes: u32, count: impl Fn(u32) -> f64) -> Jobs {
     let trace =
         Trace { bin_s: 60.0, counts: (0..minutes).map(count).collect(), services: vec![None; minutes as usize] };
-    trace.jobs(&Making { peak: 0.0, ..Making::default() }).unwrap()
+    trace.jobs(&Making { peak: 0.0, ..Making::default() }).expect("jobs")
 }
 
 /// Four agents' worth, and `factor` times as much from minute 60 to 80.
