@@ -130,7 +130,7 @@ impl Action {
 pub(super) fn in_words(error: &Error) -> String {
     match error {
         Error::Refused(refusal) if refusal.code == Code::PermissionDenied => {
-            format!("this API key is not allowed to: {}", refusal.detail)
+            format!("this API key lacks the right ({})", refusal.detail)
         }
         Error::Refused(refusal) => refusal.detail.clone(),
         other => other.to_string(),

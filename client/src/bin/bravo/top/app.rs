@@ -1,8 +1,8 @@
 //! The state of `bravo top`, and what keys and answers do to it. No IO.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use bravo_client::Error;
+use bravo_client::{Code, Error};
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use serde::de::IgnoredAny;
 
@@ -12,6 +12,8 @@ use super::place::Place;
 
 /// Places that Esc leads back to, besides the view itself.
 const BACK_MAX: usize = 32;
+/// The pause after a read that the API key may not make. Each such try is an entry of the audit log.
+const DENIED_PAUSE: Duration = Duration::from_secs(600);
 /// Bytes of an answer that is typed or pasted.
 const TYPED_BYTES_MAX: usize = 64 << 10;
 
@@ -83,11 +85,22 @@ impl App {
         self.row().into_iter().flat_map(|row| &row.actions).chain(&self.visit.page.actions)
     }
 
-    /// Takes what was read of the place. The chosen row stays chosen wherever it has moved.
-    pub(super) fn show(&mut self, read: Result<Page, Error>, now: Instant) {
+    /// Takes what was read of the place, and answers with the pause before the next read.
+    pub(super) fn show(&mut self, read: Result<Page, Error>, now: Instant) -> Duration {
+        self.visit.problem = read.as_ref().err().map(in_words);
+        match read {
+            Ok(page) => self.turn_to(page, now),
+            Err(error) if matches!(error.code(), Some(Code::PermissionDenied | Code::Unauthenticated)) => {
+                return DENIED_PAUSE;
+            }
+            Err(_) => {}
+        }
+        self.place().pause()
+    }
+
+    /// The chosen row stays chosen wherever it has moved.
+    fn turn_to(&mut self, page: Page, now: Instant) {
         let visit = &mut self.visit;
-        visit.problem = read.as_ref().err().map(in_words);
-        let Ok(page) = read else { return };
         let moved = visit.page.rows().nth(visit.chosen).and_then(|(section, chosen)| {
             let head = &visit.page.sections[section].head;
             page.rows().position(|(section, row)| row.key == chosen.key && page.sections[section].head == *head)

@@ -83,8 +83,8 @@ async fn watch(client: &Client, rows: usize) -> Result<(), Failure> {
                 _ => None,
             },
             page = &mut reading => {
-                app.show(page, Instant::now());
-                reading.set(reader.read(app.place().clone(), app.place().pause()));
+                let pause = app.show(page, Instant::now());
+                reading.set(reader.read(app.place().clone(), pause));
                 None
             }
             outcome = &mut acting, if !acting.is_terminated() => app.acted(outcome),

@@ -133,9 +133,16 @@ fn a_cluster_that_is_away_or_says_no_is_told_in_words_below_what_was_seen_last()
     assert!(!screen(&mut app).contains("old:"));
     shows(&mut app, "There are none.");
     app.acted(Err(Error::Refused(Refusal::new(Code::PermissionDenied, "it takes the role admin"))));
-    shows(&mut app, "Not done: this API key is not allowed to: it takes the role admin");
+    shows(&mut app, "Not done: this API key lacks the right (it takes the role admin)");
     app.acted(Err(Error::TimedOut("30 s".into())));
     shows(&mut app, "Perhaps not done: no answer in time");
+}
+
+#[test]
+fn a_read_that_is_denied_is_not_repeated_each_second() {
+    let pause = |error| App::default().show(Err(error), Instant::now()).as_secs();
+    assert_eq!(pause(Error::Unreachable(String::new())), 1);
+    assert_eq!(pause(Error::Refused(Refusal::new(Code::PermissionDenied, ""))), 600);
 }
 
 #[test]
