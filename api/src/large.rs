@@ -37,6 +37,12 @@ struct Name {
 }
 
 impl Kept {
+    /// Whether libraries keep values there. Programs hand on JSON of strangers, which must not name anything else.
+    fn is_of_a_library(&self) -> bool {
+        let is_plain = self.path.split('/').all(|part| !matches!(part, "" | "." | ".."));
+        is_plain && FOLDERS.iter().any(|folder| self.path.starts_with(folder))
+    }
+
     /// The JSON that stands for it.
     pub fn name(&self) -> Bytes {
         let (path, bytes) = (serde_json::Value::from(&*self.path), if self.bytes { r#","bytes":true"# } else { "" });
@@ -50,7 +56,7 @@ pub fn named(text: &[u8]) -> Option<Kept> {
     if text.len() > NAME_BYTES_MAX || !members.starts_with(MEMBER.as_bytes()) {
         return None;
     }
-    serde_json::from_slice(text).ok().map(|name: Name| name.kept)
+    serde_json::from_slice(text).ok().map(|name: Name| name.kept).filter(Kept::is_of_a_library)
 }
 
 /// The names anywhere in JSON, in order, each with its place. Expressions of workflows put them there.
@@ -64,7 +70,7 @@ pub fn names_within(text: &[u8]) -> Vec<(Range<usize>, Kept)> {
         let Name { kept } = values.next()?.ok()?;
         Some((start..start + values.byte_offset(), kept))
     });
-    names.filter(|(_, kept)| FOLDERS.iter().any(|folder| kept.path.starts_with(folder))).collect()
+    names.filter(|(_, kept)| kept.is_of_a_library()).collect()
 }
 
 /// The text with these values in their places, which are in order.

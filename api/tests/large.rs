@@ -8,12 +8,14 @@ fn kept(path: &str) -> Kept {
 
 #[test]
 fn only_a_name_with_nothing_beside_it_stands_for_an_artifact() {
-    assert_eq!(named(br#" { "$artifact": {"version": 2, "path": "a/b"}}"#), Some(kept("a/b")));
-    let plain = Kept { bytes: true, ..kept("a \"b\"") };
+    assert_eq!(named(br#" { "$artifact": {"version": 2, "path": "runs/b"}}"#), Some(kept("runs/b")));
+    let plain = Kept { bytes: true, ..kept("runs/a \"b\"") };
     assert_eq!(named(&plain.name()), Some(plain));
     for other in [
-        r#"{"$artifact": {"path": "a", "version": 2}, "more": 1}"#,
-        r#"{"$artifact": {"path": "a", "version": 2, "more": 1}}"#,
+        r#"{"$artifact": {"path": "runs/a", "version": 2}, "more": 1}"#,
+        r#"{"$artifact": {"path": "runs/a", "version": 2, "more": 1}}"#,
+        r#"{"$artifact": {"path": "secret", "version": 2}}"#,
+        r#"{"$artifact": {"path": "runs/../../other/secret", "version": 2}}"#,
         r#"{"$artifact": "a"}"#,
         r#"[["a", 2]]"#,
         "null",

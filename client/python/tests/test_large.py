@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from bravo_queue import App, BravoError, Run, ask, wait_for
+from bravo_queue._artifacts import whole
 from working import asked, working
 
 pytestmark = pytest.mark.anyio
@@ -111,3 +112,13 @@ async def test_large_bytes_of_another_language_are_the_one_argument(server: str)
         job = json.dumps({"queue": "measured", "payload": {"$artifact": name}})
         (made,) = (await cluster.call("POST", "/api/v1/jobs", job))["jobs"]
         assert await Run(app, made["id"]).result() == ["bytes", 1_600_000]
+
+
+@pytest.mark.parametrize("path", ["secret", "runs/../../other/secret"])
+async def test_a_name_of_what_no_library_keeps_stays_as_it_is(server: str, path: str) -> None:
+    app, name = App(server), {"$artifact": {"path": path, "version": 1}}
+    for project in ("default", "other"):
+        await app._cluster().call("PUT", f"/api/v1/artifacts/{project}/secret", "1")
+    assert await whole(app._cluster(), "default", name) == name
+    assert await whole(app._cluster(), "default", [name], is_in_workflow=True) == [name]
+    await app.close()

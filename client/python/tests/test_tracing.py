@@ -11,6 +11,7 @@ import pytest
 from opentelemetry import trace
 
 from bravo_queue import App, BravoError
+from bravo_queue._tracing import traced
 from working import working
 
 pytestmark = pytest.mark.anyio
@@ -113,3 +114,9 @@ with within({{"traceparent": "{PARENT}", "tracestate": 1}}):
     assert traced({{}}) == {{"metadata": {{"traceparent": "{PARENT}"}}}}
 """
     subprocess.run([sys.executable, "-c", code], env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}, check=True)
+
+
+def test_metadata_that_is_full_goes_without_the_span() -> None:
+    fields = {"metadata": {"text": "x" * 16_350}}
+    with span(7):
+        assert traced(fields) is fields

@@ -167,3 +167,13 @@ async def test_a_workflow_takes_signals_and_a_cancel_by_its_handle(server: str) 
     with pytest.raises(RunFailed, match="cancelled"):
         await unpaid.result()
     await app.close()
+
+
+async def test_a_workflow_is_found_by_its_attributes(server: str) -> None:
+    app = App(server)
+    workflow = app.workflow("found", tasks=[{"id": "one", "timer_ms": 1}])
+    started = await workflow.options(metadata={"attributes": {"order": 4711}}).start()
+    await workflow.start()
+    page = await app._cluster().call("GET", "/api/v1/workflows?consistency=linearizable&filter=attributes.order%3D4711")
+    assert [found["id"] for found in page["workflows"]] == [started.id]
+    await app.close()

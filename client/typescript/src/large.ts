@@ -11,7 +11,7 @@ const BYTES_MAX = 1 << 20;
 const SIGNAL_BYTES_MAX = 256 << 10;
 /** Members of one object that become artifacts of their own. Those that stay leave room for the names of the others. */
 const MEMBERS = { max: 100, stayingBytesMax: BYTES_MAX / 2 };
-/** Programs hand on JSON of strangers, so a name within a value counts only for what libraries keep. */
+/** Programs hand on JSON of strangers, so a name counts only for what libraries keep. */
 const FOLDERS = ["arguments/", "runs/"];
 const NAME = "$artifact";
 
@@ -96,7 +96,7 @@ function* namesWithin(outer: unknown): Generator<[Members, string, Named]> {
     for (const [place, value] of Object.entries(outer as Members)) {
         const name = nameOf(value);
         if (name === undefined) yield* namesWithin(value);
-        else if (FOLDERS.some((folder) => name.path.startsWith(folder))) yield [outer as Members, place, name];
+        else yield [outer as Members, place, name];
     }
 }
 
@@ -109,5 +109,11 @@ function nameOf(value: unknown): Named | undefined {
     const named = value[NAME] as Partial<Named> | null;
     if (typeof named?.path !== "string" || typeof named.version !== "number") return undefined;
     const isAlone = Object.keys(value).length === 1 && Object.keys(named).length === ("bytes" in named ? 3 : 2);
-    return isAlone ? (named as Named) : undefined;
+    return isAlone && isOfLibrary(named.path) ? (named as Named) : undefined;
+}
+
+/** In a URL, `..` would lead out of the folder, and out of the project. */
+function isOfLibrary(path: string): boolean {
+    const isPlain = path.split("/").every((part) => !["", ".", ".."].includes(part));
+    return isPlain && FOLDERS.some((folder) => path.startsWith(folder));
 }

@@ -23,10 +23,13 @@ const api = ((): typeof OpenTelemetry | undefined => {
     }
 })();
 
-/** A job or a workflow, with this span in its metadata unless that names one. */
+const METADATA_BYTES_MAX = 16 << 10;
+
+/** A job or a workflow, with this span in its metadata unless that names one or is full. */
 export function traced<T extends NewJob | NewWorkflow>(asked: T, span: Span): T {
     if (span === undefined || asked.metadata?.traceparent !== undefined) return asked;
-    return { ...asked, metadata: { ...asked.metadata, ...span } };
+    const metadata = { ...asked.metadata, ...span };
+    return Buffer.byteLength(JSON.stringify(metadata)) > METADATA_BYTES_MAX ? asked : { ...asked, metadata };
 }
 
 /** Starts a workflow in the present span, and gives its id. */

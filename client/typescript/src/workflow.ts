@@ -59,9 +59,13 @@ export class Workflow<R = Results> {
         return new WorkflowRun(cluster, id, { id: scope.execution.job.id, key });
     }
 
-    /** The same workflow with this key in the journal of a run, in place of its name and a digest of the input. */
-    options({ key }: { key: string }): Workflow<R> {
-        return new Workflow(this.#cluster, this.#fields, key);
+    /**
+     * The same workflow with other options. `key` stands in the journal of a run, in place of its name and a digest of
+     * the input. `metadata` is kept with the workflow; filters find it by the member `attributes`.
+     */
+    options({ key, metadata }: { key?: string; metadata?: Record<string, unknown> }): Workflow<R> {
+        const fields = metadata === undefined ? this.#fields : { ...this.#fields, metadata };
+        return new Workflow(this.#cluster, fields, key ?? this.#key);
     }
 
     #next(scope: Scope, input: unknown): string {

@@ -3,7 +3,9 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
+import type { Cluster } from "../src/cluster.js";
 import { App, ask, emit, RetryLater, waitFor } from "../src/index.js";
+import { whole } from "../src/large.js";
 import { dev, ended, type Node, working } from "./cluster.js";
 
 const LARGE = "é".repeat(600_000);
@@ -89,4 +91,13 @@ test("an attempt that emits nothing resets what the one before it emitted", asyn
         for await (const event of (await drafting.start()).stream()) resets.push("reset" in event);
         assert.deepEqual(resets, [true, false, true]);
     });
+});
+
+test("a name of what no library keeps is not read", async () => {
+    const cluster = { load: () => Promise.reject(new Error("it was read")) } as unknown as Cluster;
+    for (const path of ["secret", "runs/../../other/secret"]) {
+        const name = { $artifact: { path, version: 1 } };
+        assert.deepEqual(await whole(cluster, "default", name), name);
+        assert.deepEqual(await whole(cluster, "default", [name], true), [name]);
+    }
 });

@@ -62,6 +62,8 @@ test("the span joins the metadata unless that names one", async () => {
     const named = await inSpan(SPAN, () => plain.options({ metadata: { traceparent: "own" } }).start());
     assert.deepEqual(await metadata(named.id), { traceparent: "own" });
     assert.deepEqual(await named.result(), []);
+    const full = { text: "x".repeat(16_350) };
+    assert.deepEqual(await metadata((await inSpan(SPAN, () => plain.options({ metadata: full }).start())).id), full);
 });
 
 test("a start that a replay may repeat names the span of its run", async () => {
@@ -74,4 +76,12 @@ test("a cluster whose workflows have no metadata starts them without the span", 
     const workflow = (asked: NewWorkflow): Promise<string> =>
         asked.metadata ? Promise.reject(refusal) : Promise.resolve("w0-1");
     assert.equal(await inSpan(SPAN, () => started({ workflow }, { name: "old" })), "w0-1");
+});
+
+test("a workflow has the span beside its own metadata", async () => {
+    const own = { attributes: { order: 4711 } };
+    const workflow = app.workflow("found", { tasks: [{ id: "one", timer_ms: 1 }] }).options({ metadata: own });
+    const { id } = await inSpan(SPAN, () => workflow.start());
+    const read = (await (await fetch(`${node.url}/api/v1/workflows/${id}`)).json()) as { metadata: unknown };
+    assert.deepEqual(read.metadata, { ...own, traceparent: PARENT, tracestate: "vendor=x" });
 });

@@ -38,6 +38,9 @@ async fn the_schema_of_a_template_checks_what_an_input_names_and_fills_no_defaul
     };
     let refused = start(&kept("arguments/no-book", &json!({"title": "tea"})).await).await;
     assert!(refused.code() == "invalid_argument" && refused.text.contains("text"), "{}", refused.text);
+    crate::harness::put("/api/v1/artifacts/runs/arguments/two", r#"{"text": "x"}, "copies": 1"#).await.ok();
+    let refused = start(&json!({"$artifact": {"path": "arguments/two", "version": 1}})).await;
+    assert!(refused.code() == "invalid_argument" && refused.text.contains("not JSON"), "{}", refused.text);
     let name = kept("arguments/book", &json!({"text": "x".repeat(1_100_000)})).await;
     let id = start(&name).await.ok()["id"].take();
     let workflow = get(&format!("/api/v1/workflows/{}", id.as_str().unwrap())).await.ok();

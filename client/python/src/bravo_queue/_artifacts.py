@@ -15,7 +15,7 @@ _NAMED = "$artifact"
 _SIGNAL_BYTES_MAX = 256 << 10
 # Members of one object that become artifacts of their own. Those that stay leave room for the names of the others.
 _MEMBERS_MAX, _STAYING_BYTES_MAX = 100, BYTES_MAX // 2
-# Programs hand on JSON of strangers, so a name within a value counts only for what libraries keep.
+# Programs hand on JSON of strangers, so a name counts only for what libraries keep.
 _FOLDERS = ("arguments/", "runs/")
 
 
@@ -95,7 +95,11 @@ def _named(value: Any) -> dict[str, Any] | None:
     named = value.get(_NAMED) if isinstance(value, dict) and len(value) == 1 else None
     if not isinstance(named, dict) or named.keys() - {"bytes"} != {"path", "version"}:
         return None
-    return named if isinstance(named["path"], str) and isinstance(named["version"], int) else None
+    path = named["path"]
+    if not isinstance(path, str) or not isinstance(named["version"], int):
+        return None
+    # In a URL, `..` would lead out of the folder, and out of the project.
+    return named if path.startswith(_FOLDERS) and {"", ".", ".."}.isdisjoint(path.split("/")) else None
 
 
 def _names_within(outer: Any) -> Iterator[tuple[Any, Any, dict[str, Any]]]:
@@ -106,7 +110,7 @@ def _names_within(outer: Any) -> Iterator[tuple[Any, Any, dict[str, Any]]]:
             continue
         if (named := _named(value)) is None:
             yield from _names_within(value)
-        elif named["path"].startswith(_FOLDERS):
+        else:
             yield outer, place, named
 
 

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from typing import Any
 
 from ._errors import BravoError
+from ._payload import text_of
 
 try:
     from opentelemetry import context
@@ -15,12 +16,13 @@ try:
 except ImportError:
     _PROPAGATOR = None
 
+_METADATA_BYTES_MAX = 16 << 10
 _MEMBERS = ("traceparent", "tracestate")
 _OF_JOB: contextvars.ContextVar[Mapping[str, str]] = contextvars.ContextVar("bravo_trace")
 
 
 def traced(fields: Mapping[str, Any], *, is_repeated: bool = False) -> Mapping[str, Any]:
-    """The fields of a job or a workflow, with the present span in their metadata unless that names one.
+    """The fields of a job or a workflow, with the present span in their metadata unless that names one or is full.
 
     A call that a replay may repeat under its idempotency key has to be the same each time, so it names the run's span.
     """
@@ -31,7 +33,10 @@ def traced(fields: Mapping[str, Any], *, is_repeated: bool = False) -> Mapping[s
     metadata = fields.get("metadata", {})
     if not span or "traceparent" in metadata:
         return fields
-    return {**fields, "metadata": {**metadata, **span}}
+    joined = {**metadata, **span}
+    if metadata and len(text_of(joined, "metadata").encode()) > _METADATA_BYTES_MAX:
+        return fields
+    return {**fields, "metadata": joined}
 
 
 async def started(send: Callable[[Mapping[str, Any]], Awaitable[Any]], plain: Mapping[str, Any]) -> Any:

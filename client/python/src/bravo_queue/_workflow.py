@@ -67,10 +67,17 @@ class Workflow:
         answer = await started(send, plain)
         return WorkflowRun(self._app, answer["id"])
 
-    def options(self, *, key: str) -> Workflow:
-        """The same workflow with this key in the journal of a run, in place of its name and a digest of the input."""
+    def options(self, *, key: str | None = None, metadata: Mapping[str, Any] | None = None) -> Workflow:
+        """The same workflow with other options.
+
+        `key` stands in the journal of a run, in place of its name and a digest of the input. `metadata` is a JSON object
+        that is kept with the workflow; filters find it by the member `attributes`.
+        """
         workflow = copy.copy(self)
-        workflow._key = key
+        if key is not None:
+            workflow._key = key
+        if metadata is not None:
+            workflow._fields = self._fields | {"metadata": dict(metadata)}
         return workflow
 
     async def _body(self, fields: Mapping[str, Any], input: str, project: str, folder: str) -> str:

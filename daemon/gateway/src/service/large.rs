@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::artifacts::{self, Place};
 use crate::app::App;
 use crate::call::Call;
+use crate::depth;
 
 /// What one call has a node read: no more than it could have sent.
 const CHECKED_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
@@ -57,6 +58,13 @@ pub(super) async fn whole(app: &Arc<App>, call: &Call, project: &Name, input: &[
     for (place, kept) in names_within(input).into_iter().filter(|(_, kept)| !kept.bytes) {
         if let Some(stored) = find(app, call, project, &kept).await? {
             let value = stored.read(app, bytes).await?;
+            if !depth::is_json(&value) {
+                // It could close the value that it stands in, and go on with other members.
+                return Err(Refusal::new(
+                    Code::InvalidArgument,
+                    format!("input: the artifact {} is not JSON", kept.path),
+                ));
+            }
             bytes += value.len();
             values.push((place, value));
         }
