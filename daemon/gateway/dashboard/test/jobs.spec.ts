@@ -87,7 +87,7 @@ test("jobs are filtered and paged by the address", async ({ dashboard, page, nod
     await dashboard.open("jobs");
     await page.getByLabel("Queue", { exact: true }).fill("pages");
     await page.getByLabel("Project").fill("press");
-    await dashboard.button("Filter").click();
+    await dashboard.button("Search").click();
     await expect(page).toHaveURL(/queue=pages&project=press/);
     await expect(dashboard.row("press")).toHaveCount(25);
     await page.getByRole("link", { name: "Next page" }).click();

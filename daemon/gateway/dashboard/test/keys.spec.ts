@@ -50,7 +50,7 @@ test("an administrator creates a key, revokes it, and finds that in the audit lo
     await expect(dashboard.row("key.revoke")).toContainText("ok");
 });
 
-test("a reader of one project sees that project, loses what it may not do, and is signed out when revoked", async ({
+test("a reader of one project sees that project, is offered nothing that it may not do, and is signed out when revoked", async ({
     dashboard,
     page,
     nodes,
@@ -63,20 +63,33 @@ test("a reader of one project sees that project, loses what it may not do, and i
     });
     const own = await work.enqueue("tills");
     await work.enqueue("tills", { project_id: "other" });
+    const refused: string[] = [];
+    page.on("response", (answer) => answer.status() === 403 && refused.push(answer.url()));
     await dashboard.open("queues/tills");
     await signIn(dashboard, key);
     await expect(dashboard.card("Jobs").getByRole("link", { name: /^j\d/ })).toHaveText([own]);
     await expect(page.getByRole("navigation").getByRole("link", { name: /Cluster|Workers|Keys|Audit/ })).toHaveCount(0);
     await expect(dashboard.button("Purge")).toHaveCount(0);
     await dashboard.open(`jobs/${own}`);
-    await dashboard.confirm("Cancel");
-    await dashboard.told("This key may not do that.");
-    await expect(dashboard.button("Cancel")).toHaveCount(0);
-    expect((await work.job(own)).state).toBe("ready");
+    await expect(dashboard.state).toHaveText("ready");
+    await expect(page.getByRole("main").getByRole("button", { name: /Cancel|Run again/ })).toHaveCount(0);
+    await expect(page.getByRole("navigation")).toContainText("read in shop");
     await dashboard.open("cluster");
     await dashboard.shows("This key may not see that.");
+    expect(refused).toEqual([]);
     await nodes.call("DELETE", `/keys/${id}`);
     await dashboard.shows("That key is wrong, expired or revoked.");
+});
+
+test("who may enqueue and read cancels jobs, and cannot pause their queue", async ({ dashboard, nodes, work }) => {
+    const { key } = await nodes.call<MadeKeyAnswer>("POST", "/keys", { name: "clerk", roles: ["enqueue", "read"] });
+    const id = await work.enqueue("counters");
+    await dashboard.open("queues/counters");
+    await signIn(dashboard, key);
+    await expect(dashboard.page.locator(".page-head").getByRole("button")).toHaveText(["Enqueue"]);
+    await dashboard.open(`jobs/${id}`);
+    await dashboard.confirm("Cancel");
+    await expect(dashboard.state).toHaveText("cancelled");
 });
 
 // It is the last test at these nodes, so that no other one meets the change of leaders.

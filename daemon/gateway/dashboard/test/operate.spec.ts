@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import type {
     ClusterStateAnswer,
+    LoadAnswer,
     QueueListAnswer,
     ScalingAnswer,
     ScheduleListAnswer,
@@ -44,6 +45,43 @@ test("a policy is set, and the decision that follows is listed", async ({ dashbo
     await dashboard.confirm("Set policy", { "At least": "4" });
     await expect(dashboard.card("Decisions").locator("[data-label=Needed]").first()).toHaveText("4");
     expect(await nodes.call<ScalingAnswer>("GET", "/scaling/painters")).toMatchObject({ min: 4, max: 9 });
+    await dashboard.page.reload();
+    await expect(dashboard.card("Decisions").locator(".legend")).toContainText("Needed 4");
+});
+
+test("an event is announced, shaded in the forecast and withdrawn, and one that is over has its score", async ({
+    dashboard,
+    page,
+    nodes,
+}) => {
+    dashboard.expected.push(/status of 400/);
+    const soon = (ms: number) => new Date(Date.now() + ms).toISOString();
+    const inMinutes = (minutes: number) => soon(minutes * 60_000).slice(0, 16);
+    await nodes.call("PUT", "/scaling/ushers", { min: 1, max: 20 });
+    await nodes.call("PUT", "/scaling/ushers/history", {
+        arrivals: Array(600).fill(20),
+        tick_ms: 2_000,
+        service_ms: 300,
+    });
+    await nodes.call("PUT", "/scaling/ushers/events/rehearsal", { from: soon(0), until: soon(8_000), factor: 2 });
+    await dashboard.open("scaling/ushers");
+    await dashboard.confirm("Announce", {
+        Name: "premiere",
+        From: inMinutes(5),
+        Until: inMinutes(4),
+        "Times the usual jobs": "3",
+    });
+    await expect(dashboard.dialog.getByRole("alert")).toContainText("until");
+    await inspect(page, "announce");
+    await dashboard.dialog.getByLabel("Until").fill(inMinutes(10));
+    await dashboard.button("Announce", dashboard.dialog).click();
+    await expect(dashboard.row("premiere")).toContainText("announced");
+    await expect(dashboard.card("Load and forecast").locator(".legend")).toContainText("premiere, 3 ×");
+    await expect(dashboard.row("rehearsal")).toContainText(/over.*0 jobs came/);
+    await inspect(page, "events");
+    await dashboard.confirm("Withdraw", {}, dashboard.row("premiere"));
+    await expect(dashboard.card("Load and forecast")).not.toContainText("premiere");
+    expect((await nodes.call<ScalingAnswer>("GET", "/scaling/ushers")).events).toEqual([]);
 });
 
 test("a worker is listed with what it holds, and charts follow the queue", async ({ dashboard, work }) => {
@@ -52,9 +90,28 @@ test("a worker is listed with what it holds, and charts follow the queue", async
     await dashboard.open("workers");
     await expect(dashboard.row("kilns-1")).toContainText("of 4");
     await dashboard.row("kilns-1").getByRole("link", { name: "kilns" }).click();
-    await expect(dashboard.card("Load")).toContainText("Ready 0In flight 1");
+    await expect(dashboard.card("Load")).toContainText(/Ready 0.*In flight 1/);
     await work.enqueue("kilns");
-    await expect(dashboard.card("Load")).toContainText("Ready 1In flight 1");
+    await expect(dashboard.card("Load")).toContainText(/Ready 1.*In flight 1/);
+});
+
+test("charts have what happened before the page was opened, and the page follows no job's events", async ({
+    dashboard,
+    page,
+    nodes,
+    work,
+}) => {
+    const points = async () => (await nodes.call<LoadAnswer>("GET", "/load?queue=glazes")).points;
+    await expect.poll(points).not.toEqual([]);
+    await work.enqueue("glazes");
+    await work.fail("glazes", "it cracked");
+    await expect.poll(async () => (await points()).some(({ failed }) => failed === 1)).toBe(true);
+    const asked = new Set<string>();
+    page.on("request", (request) => asked.add(new URL(request.url()).pathname));
+    await dashboard.open("queues/glazes?hours=3");
+    await expect(dashboard.card("Load").getByRole("img", { name: /^Failed.*at most [1-9]/ })).toBeVisible();
+    await expect(page.getByRole("banner")).toContainText("Live");
+    expect([asked.has("/api/v1/changes"), asked.has("/api/v1/events")]).toEqual([true, false]);
 });
 
 test("the keyboard reaches views, ids and dialogs, and gets its place back", async ({ dashboard, page, work }) => {

@@ -8,7 +8,7 @@ test("the manual's pictures are taken", async ({ dashboard, page, nodes, work })
     const shop = await openShop(nodes);
     const picture = (name: string) => page.screenshot({ path: `${process.env.BRAVO_PICTURES ?? "."}/${name}.png` });
     await dashboard.open("overview");
-    // The charts show what happens while the page is open.
+    // The charts need some load to show.
     for (let second = 0; second < 60; second++) {
         const jobs = Array.from({ length: Math.round(40 + 25 * Math.sin(second / 6)) }, () => ({
             queue: "thumbnails",

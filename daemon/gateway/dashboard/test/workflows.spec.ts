@@ -1,23 +1,49 @@
 import type { ScheduleAnswer, TaskAnswer, WorkflowAnswer } from "../src/api/schema";
 import { expect, test } from "./support/dashboard";
+import { inspect } from "./support/inspect";
 
-test("a workflow that hangs is explained, and mended from the overview in three clicks", async ({
+test("a workflow that hangs deep inside is explained, and mended from the overview within three clicks", async ({
     dashboard,
     page,
     nodes,
     work,
 }) => {
-    await nodes.call("PUT", "/queues/presses", {});
     await nodes.call("POST", "/queues/presses/pause");
-    await work.start("Morning paper", { tasks: [{ id: "print", queue: "presses" }] });
+    const print = { id: "print", queue: "presses", foreach: ["north"] };
+    const id = await work.start("Morning paper", { tasks: [{ id: "edition", workflow: { tasks: [print] } }] });
+    // It is not among the latest ones.
+    for (let later = 0; later < 8; later++) await work.start("Flyer", { tasks: [{ id: "dry", timer_ms: 1 }] });
     await dashboard.open("overview");
-    await dashboard.card("Latest workflows").getByRole("link", { name: "Morning paper" }).click();
+    await dashboard
+        .card("Needs attention")
+        .getByRole("link", { name: /^Morning paper/ })
+        .click();
+    await dashboard.shows("print waits: queue presses is paused");
+    await page.getByRole("link", { name: id, exact: true }).click();
+    await dashboard.shows("edition waits: queue presses is paused");
     await expect(dashboard.card("Graph")).toContainText("Held by a pause");
-    await page.getByRole("link", { name: "Open its queue" }).click();
-    await dashboard.button("Resume").click();
+    await inspect(page, "hanging workflow");
+    await dashboard.button("Resume the queue").click();
     await dashboard.told("Resumed presses.");
-    await page.goBack();
     await work.succeed("presses");
+    await expect(dashboard.state).toHaveText("succeeded");
+});
+
+test("a workflow is retried from a task that had succeeded", async ({ dashboard, work }) => {
+    const tasks = [
+        { id: "weigh", queue: "scales" },
+        { id: "stamp", queue: "stamps", depends_on: ["weigh"], input: "{{ tasks.weigh.result }}" },
+    ];
+    const id = await work.start("Parcel", { tasks });
+    await work.succeed("scales", "-1 kg");
+    await work.fail("stamps", "no such weight");
+    await dashboard.open(`workflows/${id}?task=weigh`);
+    await dashboard.confirm("Retry from here");
+    await dashboard.told(`${id} runs again from weigh.`);
+    await work.succeed("scales", "2 kg");
+    await dashboard.open(`workflows/${id}?task=stamp`);
+    await expect(dashboard.card("Task stamp")).toContainText("2 kg");
+    await work.succeed("stamps");
     await expect(dashboard.state).toHaveText("succeeded");
 });
 
@@ -105,7 +131,11 @@ test("a template is previewed and started by its form", async ({ dashboard, page
     });
 });
 
-test("schedules of jobs and of workflows are run now, paused and deleted", async ({ dashboard, page, nodes }) => {
+test("schedules of jobs and of workflows are run now, backfilled, paused and deleted", async ({
+    dashboard,
+    page,
+    nodes,
+}) => {
     dashboard.expected.push(/404.*schedules\/audit/);
     await nodes.call("PUT", "/schedules/count", {
         cron: "0 0 29 2 *",
@@ -117,9 +147,18 @@ test("schedules of jobs and of workflows are run now, paused and deleted", async
     });
     await dashboard.open("schedules/count");
     await dashboard.confirm("Run now");
+    await expect(dashboard.row("manual")).toContainText("ready");
+    await dashboard.confirm("Backfill", { From: "2020-01-01T00:00", To: "2021-01-01T00:00" });
+    await dashboard.told("Started 1 run.");
+    await dashboard.confirm("Backfill", { From: "2016-01-01T00:00", To: "2025-01-01T00:00" });
+    await dashboard.told("Started 2 runs. 1 tick had one already.");
+    await expect(dashboard.row("backfill")).toHaveText([/29 Feb 2024/, /29 Feb 2016/, /29 Feb 2020/]);
+    await inspect(page, "schedule with history");
+    await dashboard.row("manual").getByRole("link").click();
     await expect(dashboard.card("Payload")).toContainText("all shelves");
     await dashboard.open("schedules/audit");
     await dashboard.confirm("Run now");
+    await dashboard.row("running").getByRole("link").click();
     await expect(page.getByRole("heading", { level: 1 })).toHaveText("Leap audit");
 
     const schedule = () => nodes.call<ScheduleAnswer>("GET", "/schedules/audit");

@@ -1,21 +1,21 @@
-/** The caller's key, and what is known of its rights. */
+/** The caller's key, and its rights. */
 import { Store } from "../state/store";
+import type { CallerAnswer } from "./schema";
 
 /** The key is kept until the tab is closed, and goes nowhere but into the header. */
 const KEPT = "bravo-key";
 
-/** `read-all` and `admin-all` are the roles `read` and `admin` of a key that is for all projects. */
-export type Right = "enqueue" | "read-all" | "admin" | "admin-all";
+/** A call, as the audit log names it: `queue.purge`. */
+export type Right = `${string}.${string}`;
 
 interface Session {
     /** While it is `locked` nothing is asked for: each call without a key would be noted as refused. */
     phase: "starting" | "locked" | "open";
     wasKeyRefused?: boolean;
-    /** No call tells a key's roles, so these are learned from refusals. */
-    lacks: Right[];
+    caller?: CallerAnswer;
 }
 
-export const session = new Store<Session>({ phase: "starting", lacks: [] });
+export const session = new Store<Session>({ phase: "starting" });
 
 export function apiKey(): string | null {
     return sessionStorage.getItem(KEPT);
@@ -28,14 +28,10 @@ export function keepKey(key: string): void {
 /** Forgets the key, and asks for another one. */
 export function lock(wasKeyRefused = false): void {
     sessionStorage.removeItem(KEPT);
-    if (session.value.phase !== "locked") session.set({ phase: "locked", wasKeyRefused, lacks: [] });
+    if (session.value.phase !== "locked") session.set({ phase: "locked", wasKeyRefused });
 }
 
-export function noteLack(right: Right): void {
-    if (!session.value.lacks.includes(right)) session.set({ ...session.value, lacks: [...session.value.lacks, right] });
-}
-
+/** If the node could not say who the caller is, everything is offered, and the node refuses what it must. */
 export function may(right: Right | undefined): boolean {
-    const needed: (Right | undefined)[] = right === "admin-all" ? [right, "admin", "read-all"] : [right];
-    return !session.value.lacks.some((lacking) => needed.includes(lacking));
+    return right === undefined || (session.value.caller?.actions.includes(right) ?? true);
 }

@@ -1,8 +1,10 @@
 import { useState } from "preact/hooks";
-import type { Point } from "../state/samples";
 import type { Tone } from "../ui/Badge";
 import { compact } from "../ui/format";
 import { useWidth } from "./width";
+
+/** A time, and the value then. */
+export type Point = [number, number];
 
 export interface Series {
     name: string;
@@ -12,6 +14,13 @@ export interface Series {
     floor?: Point[];
     /** A dashed line has no shade. */
     isDashed?: boolean;
+}
+
+/** A time that is shaded, as far as the series reach into it. */
+export interface Period {
+    name: string;
+    from: number;
+    to: number;
 }
 
 const [LEFT, RIGHT, TOP, BOTTOM] = [46, 6, 8, 22];
@@ -41,10 +50,12 @@ function clock(at: number, spanMs: number): string {
 /** Values over time. The legend tells the last ones, or those below the pointer. */
 export function Chart({
     series,
+    periods = [],
     format = compact,
     height = 140,
 }: {
     series: Series[];
+    periods?: Period[];
     format?: (value: number) => string;
     height?: number;
 }) {
@@ -57,6 +68,7 @@ export function Chart({
     const [top, inner] = [ceiling(peak), Math.max(1, width - LEFT - RIGHT)];
     const x = (at: number) => LEFT + inner * (1 - (end - at) / span);
     const y = (value: number) => TOP + (height - TOP - BOTTOM) * (1 - value / top);
+    const shaded = periods.filter(({ from, to }) => from < end && to > end - span);
     const line = (points: Point[]) =>
         points.map(([at, value]) => `${x(at).toFixed(1)},${y(value).toFixed(1)}`).join(" ");
     const pointed = pointer === undefined ? undefined : end - span * (1 - (pointer - LEFT) / inner);
@@ -78,6 +90,11 @@ export function Chart({
                         {each.name} <strong>{told(each)}</strong>
                     </span>
                 ))}
+                {shaded.map(({ name }) => (
+                    <span key={name} class="warn period">
+                        {name}
+                    </span>
+                ))}
             </p>
             <svg
                 height={height}
@@ -86,6 +103,19 @@ export function Chart({
                 onPointerMove={move}
                 onPointerLeave={() => setPointer(undefined)}
             >
+                {shaded.map(({ name, from, to }) => {
+                    const [left, right] = [x(Math.max(from, end - span)), x(Math.min(to, end))];
+                    return (
+                        <rect
+                            key={name}
+                            class="warn"
+                            x={left}
+                            width={Math.max(2, right - left)}
+                            y={TOP}
+                            height={y(0) - TOP}
+                        />
+                    );
+                })}
                 {[0, top / 2, top].map((value) => (
                     <g key={value}>
                         <line x1={LEFT} x2={LEFT + inner} y1={y(value)} y2={y(value)} />

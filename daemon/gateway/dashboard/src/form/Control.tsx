@@ -7,11 +7,18 @@ function optionText(option: unknown): string {
     return typeof option === "string" ? option : JSON.stringify(option);
 }
 
+/** A time as the browser's control takes it: what the user's clock shows then. */
+function localTime(text: string): string {
+    const time = new Date(text);
+    if (Number.isNaN(time.getTime())) return "";
+    return new Date(time.getTime() - time.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+}
+
 /** One field. The browser holds what is typed, so that a refresh of the view cannot touch it. */
 export function Control({ field, name }: { field: Field; name: string }) {
     const { kind, label, schema, options, initial, isRequired } = field;
     const id = useId();
-    const about = [schema.description, kind === "json" && "As JSON."]
+    const about = [schema.description, kind === "json" && "As JSON.", kind === "time" && "In your time zone."]
         .filter((text) => typeof text === "string")
         .join(" ");
     const hint = about && <small id={`${id}-hint`}>{about}</small>;
@@ -62,6 +69,7 @@ export function Control({ field, name }: { field: Field; name: string }) {
                     step={schema.type === "integer" ? 1 : "any"}
                 />
             )}
+            {kind === "time" && <input {...common} type="datetime-local" step={1} defaultValue={localTime(text)} />}
             {kind === "file" && <input {...common} type="file" />}
             {kind === "choice" && (
                 <select {...common}>

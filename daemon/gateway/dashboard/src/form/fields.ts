@@ -7,7 +7,7 @@ export interface Field {
     /** Where its value goes; empty if it is the whole value. */
     path: string[];
     label: string;
-    kind: "text" | "number" | "choice" | "choices" | "file" | "json";
+    kind: "text" | "time" | "number" | "choice" | "choices" | "file" | "json";
     schema: Schema;
     options: unknown[];
     isRequired: boolean;
@@ -62,5 +62,6 @@ function control(schema: Schema, root: Schema): Pick<Field, "kind" | "options"> 
     if (type === "boolean") return { kind: "choice", options: [true, false] };
     if (type === "array" && Array.isArray(items)) return { kind: "choices", options: items };
     if (type === "number" || type === "integer") return { kind: "number", options: [] };
+    if (type === "string" && schema.format === "date-time") return { kind: "time", options: [] };
     return { kind: type === "string" ? "text" : type === "file" ? "file" : "json", options: [] };
 }

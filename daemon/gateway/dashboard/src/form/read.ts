@@ -29,6 +29,7 @@ function readField({ kind, options, label, isRequired, initial }: Field, entries
     const [entry = ""] = entries;
     if (entry === "") return undefined;
     if (typeof entry !== "string" || kind === "text") return entry;
+    if (kind === "time") return new Date(entry).toISOString();
     if (kind === "choice") return options[Number(entry)];
     if (kind === "number") return /^-?[1-9]\d*$/.test(entry) ? parseJson(entry) : Number(entry);
     try {

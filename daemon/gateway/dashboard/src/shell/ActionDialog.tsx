@@ -4,11 +4,11 @@ import { type ActionProps, asked, perform } from "../ui/Action";
 import { Modal } from "../ui/Modal";
 
 /** Asks before an action, and stays open with the node's words if that is refused. */
-export function ActionDialog({ action: { label, look, needs, ask, run } }: { action: ActionProps<never> }) {
+export function ActionDialog({ action: { label, look, ask, run } }: { action: ActionProps<never> }) {
     const [made, setMade] = useState<{ text: string; secret: string }>();
     const close = () => asked.set(undefined);
     const submit = async (value: unknown) => {
-        const outcome = await perform(needs, () => run(value as never));
+        const outcome = await perform(() => run(value as never));
         if (typeof outcome === "string") close();
         else setMade(outcome);
     };

@@ -1,6 +1,6 @@
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { isSilent } from "../api/http";
-import { session } from "../api/session";
+import { lock, may, session } from "../api/session";
 import { isStreaming, keepFresh } from "../state/refresh";
 import { route } from "../state/route";
 import { SharedContext, useShared, useSharedReads } from "../state/shared";
@@ -77,7 +77,15 @@ function View() {
     const [name = "overview", id] = useStore(route).path;
     const view = VIEWS.find((view) => view.name === name);
     if (!view) return <Page title="No such view" about="The address names nothing that the dashboard shows." />;
-    return id !== undefined && view.One ? <view.One id={id} /> : <view.All />;
+    if (id !== undefined && view.One) return <view.One id={id} />;
+    if (may(view.needs)) return <view.All />;
+    return (
+        <Page title={view.title}>
+            <Notice tone="warn" actions={<button onClick={() => lock()}>Use another key</button>}>
+                This key may not see that.
+            </Notice>
+        </Page>
+    );
 }
 
 function Freshness() {

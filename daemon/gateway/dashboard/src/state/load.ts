@@ -11,25 +11,29 @@ export interface Loaded<T> {
 /** For what is large, or changes seldom. */
 export const SELDOM_MS = 15_000;
 
-/** Loads now and in each round, one load at a time. `key` names what is loaded; without one nothing is. */
-export function useLoad<T>(key: string | undefined, load: () => Promise<T>, everyMs = 0): Loaded<T> {
+/**
+ * Loads now and in each round, one load at a time. `key` names what is loaded; without one nothing is. Rounds are left out
+ * for `everyMs` after a load, or for `busyMs` while the cluster is busy.
+ */
+export function useLoad<T>(key: string | undefined, load: () => Promise<T>, everyMs = 0, busyMs = everyMs): Loaded<T> {
     const [state, setState] = useState<Loaded<T> & { key?: string }>({});
-    const latest = useRef({ load, everyMs });
-    latest.current = { load, everyMs };
+    const latest = useRef({ load, everyMs, busyMs });
+    latest.current = { load, everyMs, busyMs };
     useEffect(() => {
         if (key === undefined) return undefined;
-        let [isOver, isBusy, isOutdated] = [false, false, false];
+        let [isOver, isLoading, isOutdated] = [false, false, false];
         let loadedAt = -Infinity;
         const run = async (isForced: boolean): Promise<void> => {
             // An answer that was asked for before an action may not show it.
-            isOutdated = isBusy && (isOutdated || isForced);
-            if (isOver || isBusy || (!isForced && performance.now() - loadedAt < latest.current.everyMs)) return;
-            isBusy = true;
+            isOutdated = isLoading && (isOutdated || isForced);
+            const pauseMs = round.value.isBusy ? latest.current.busyMs : latest.current.everyMs;
+            if (isOver || isLoading || (!isForced && performance.now() - loadedAt < pauseMs)) return;
+            isLoading = true;
             const loaded: Loaded<T> = await latest.current.load().then(
                 (data) => ({ data }),
                 (error: unknown) => ({ error: error as Error }),
             );
-            isBusy = false;
+            isLoading = false;
             loadedAt = loaded.error ? -Infinity : performance.now();
             show(loaded);
             if (isOutdated) await run(true);
@@ -49,6 +53,6 @@ export function useLoad<T>(key: string | undefined, load: () => Promise<T>, ever
     return state.key === key ? state : {};
 }
 
-export function useGet<T>(path: string | undefined, everyMs = 0): Loaded<T> {
-    return useLoad(path, () => get<T>(path ?? ""), everyMs);
+export function useGet<T>(path: string | undefined, everyMs = 0, busyMs = everyMs): Loaded<T> {
+    return useLoad(path, () => get<T>(path ?? ""), everyMs, busyMs);
 }

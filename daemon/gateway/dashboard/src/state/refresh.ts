@@ -1,51 +1,50 @@
-/** When views read again: every few seconds, soon after an event, and at once after an action. */
+/** When views read again: when the node tells of a change, at once after an action, and else every few seconds. */
 import { followEvents } from "../api/events";
 import { sleep } from "../api/http";
+import { may } from "../api/session";
 import { Store } from "./store";
 
-const QUIET_MS = 2_500;
-const SOONEST_MS = 1_000;
-/** Beyond this many events a second the stream costs the node more than it tells the viewer. */
-const EVENTS_PER_SECOND_MAX = 200;
-const BUSY_REST_MS = 60_000;
+const POLL_MS = 2_500;
+/** Workers and nodes come and go without a change in the log. It is longer than a busy node's pauses. */
+const QUIET_MS = 6_000;
+const LOOK_MS = 500;
 const BROKEN_REST_MS = 5_000;
 
-/** Set for each round of reads. `isForced` includes those that are read seldom. */
-export const round = new Store({ at: 0, isForced: false });
-/** Whether events arrive, or the timer alone refreshes. */
+/** Set for each round of reads. `isForced` includes those that are read seldom; `isBusy` is the cluster's word. */
+export const round = new Store({ at: 0, isForced: false, isBusy: false });
+/** Whether the node tells of changes, or the timer alone refreshes. */
 export const isStreaming = new Store(false);
 
-export function refresh(isForced = true): void {
-    round.set({ at: performance.now(), isForced });
+export function refresh(isForced = true, isBusy = round.value.isBusy): void {
+    round.set({ at: performance.now(), isForced, isBusy });
 }
 
 /** Keeps the views fresh until the signal ends it. A hidden tab asks for nothing. */
 export function keepFresh(signal: AbortSignal): void {
-    let hasNews = false;
+    round.value = { at: performance.now(), isForced: false, isBusy: false };
     const timer = setInterval(() => {
-        if (document.hidden || performance.now() - round.value.at < (hasNews ? SOONEST_MS : QUIET_MS)) return;
-        hasNews = false;
-        refresh(false);
-    }, 200);
+        const isDue = performance.now() - round.value.at >= (isStreaming.value ? QUIET_MS : POLL_MS);
+        if (isDue && !document.hidden) refresh(false, false);
+    }, LOOK_MS);
     signal.addEventListener("abort", () => clearInterval(timer));
     void (async () => {
-        while (!signal.aborted)
-            await sleep(document.hidden ? SOONEST_MS : await listen(signal, () => (hasNews = true)));
+        while (!signal.aborted && may("event.follow_changes"))
+            await sleep(document.hidden ? LOOK_MS : await listen(signal));
     })();
 }
 
-/** Follows the cluster's events for as long as that is worth it, and returns how long to rest then. */
-async function listen(signal: AbortSignal, onNews: () => void): Promise<number> {
+/**
+ * Follows the node's changes, and returns how long to rest when that ends. The events of jobs would do too, but while
+ * anybody follows those, all nodes note each of them.
+ */
+async function listen(signal: AbortSignal): Promise<number> {
     const stop = new AbortController();
     document.addEventListener("visibilitychange", () => stop.abort(), { signal: stop.signal });
-    let [second, count] = [0, 0];
     try {
-        for await (const event of followEvents("/events", AbortSignal.any([signal, stop.signal]))) {
+        for await (const { name, data } of followEvents("/changes", AbortSignal.any([signal, stop.signal]))) {
+            // The first event comes at once, when the views have just read.
             if (!isStreaming.value) isStreaming.set(true);
-            if (event.name) onNews();
-            const now = Math.floor(performance.now() / 1_000);
-            [second, count] = [now, now === second ? count + 1 : 1];
-            if (count > EVENTS_PER_SECOND_MAX) return BUSY_REST_MS;
+            else if (name) refresh(false, (JSON.parse(data) as { busy: boolean }).busy);
         }
     } catch {
         // The timer goes on refreshing, and its reads report what is wrong.
@@ -53,5 +52,5 @@ async function listen(signal: AbortSignal, onNews: () => void): Promise<number> 
         stop.abort();
         isStreaming.set(false);
     }
-    return BROKEN_REST_MS;
+    return document.hidden ? LOOK_MS : BROKEN_REST_MS;
 }

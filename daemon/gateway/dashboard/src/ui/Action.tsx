@@ -1,7 +1,6 @@
 import type { ComponentChildren as Children } from "preact";
 import { useState } from "preact/hooks";
-import { ApiError } from "../api/http";
-import { may, noteLack, type Right, session } from "../api/session";
+import { may, type Right, session } from "../api/session";
 import type { Schema } from "../form/fields";
 import { refresh } from "../state/refresh";
 import { Store, useStore } from "../state/store";
@@ -24,16 +23,11 @@ export const asked = new Store<ActionProps<never> | undefined>(undefined);
 export const toast = new Store<{ text: string; isError?: boolean } | undefined>(undefined);
 
 /** Runs an action, tells what it did, and has the views read again. */
-export async function perform(needs: Right, run: () => Promise<Outcome>): Promise<Outcome> {
+export async function perform(run: () => Promise<Outcome>): Promise<Outcome> {
     try {
         const outcome = await run();
         toast.set({ text: typeof outcome === "string" ? outcome : outcome.text });
         return outcome;
-    } catch (error) {
-        if (!(error instanceof ApiError && error.status === 403)) throw error;
-        noteLack(needs);
-        toast.set({ text: `This key may not do that. ${error.message}`, isError: true });
-        return "";
     } finally {
         refresh();
     }
@@ -48,7 +42,7 @@ export function Action<T = undefined>(props: ActionProps<T>) {
         if (props.ask) asked.set(props);
         if (props.ask || isBusy) return;
         setBusy(true);
-        perform(props.needs, () => props.run(undefined as T))
+        perform(() => props.run(undefined as T))
             .catch((error: unknown) => toast.set({ text: sentence((error as Error).message), isError: true }))
             .finally(() => setBusy(false));
     };

@@ -45,18 +45,18 @@ export function Table<T>({ rows, id, columns, numbers = [], empty }: Props<T>) {
 }
 
 /** The cursor is part of the address, so the browser's Back leads to the page before. */
-export function Pager({ next }: { next: string | null | undefined }) {
-    const { cursor } = route.value.query;
+export function Pager({ next, name = "cursor" }: { next: string | null | undefined; name?: string }) {
+    const cursor = route.value.query[name];
     if (!next && !cursor) return null;
     return (
         <div class="actions pager">
             {cursor && (
-                <a class="button" href={hrefWith({})}>
+                <a class="button" href={hrefWith({ [name]: undefined })}>
                     First page
                 </a>
             )}
             {next && (
-                <a class="button" href={hrefWith({ cursor: next })}>
+                <a class="button" href={hrefWith({ [name]: next })}>
                     Next page
                 </a>
             )}

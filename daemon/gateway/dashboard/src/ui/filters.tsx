@@ -20,6 +20,7 @@ interface Filter {
     label: string;
     suggestions?: string[];
     placeholder?: string;
+    isWide?: boolean;
 }
 
 export function Filters({ filters }: { filters: Filter[] }) {
@@ -31,8 +32,8 @@ export function Filters({ filters }: { filters: Filter[] }) {
     };
     return (
         <form class="filters" onSubmit={submit}>
-            {filters.map(({ name, label, suggestions, placeholder }) => (
-                <label key={`${name}=${query[name] ?? ""}`}>
+            {filters.map(({ name, label, suggestions, placeholder, isWide }) => (
+                <label key={`${name}=${query[name] ?? ""}`} class={isWide ? "wide" : undefined}>
                     {label}
                     <input
                         name={name}
@@ -40,6 +41,8 @@ export function Filters({ filters }: { filters: Filter[] }) {
                         placeholder={placeholder}
                         list={`${name}-values`}
                         autoComplete="off"
+                        autocapitalize="off"
+                        spellcheck={false}
                     />
                     <datalist id={`${name}-values`}>
                         {suggestions?.map((value) => (
@@ -48,7 +51,7 @@ export function Filters({ filters }: { filters: Filter[] }) {
                     </datalist>
                 </label>
             ))}
-            <button>Filter</button>
+            <button>Search</button>
         </form>
     );
 }

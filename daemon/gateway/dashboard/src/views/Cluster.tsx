@@ -24,7 +24,7 @@ function Shown({ cluster: { nodes, meta, partitions, paused } }: { cluster: Clus
     const resume = (
         <Action
             label="Resume"
-            needs="admin-all"
+            needs="cluster.resume"
             ask={{ title: "Resume the cluster?", text: "The restored jobs begin to run." }}
             run={() => send("POST", "/cluster/resume").then(() => "Resumed the cluster.")}
         />
@@ -96,7 +96,7 @@ function Transfer({ group: { id, members } }: { group: PartitionAnswer }) {
     return (
         <Action<{ to: number }>
             label="Transfer"
-            needs="admin-all"
+            needs="cluster.transfer"
             ask={{
                 title: `Transfer the lead of partition ${id}`,
                 schema: object({ to: { title: "To node", enum: followers } }, ["to"]),

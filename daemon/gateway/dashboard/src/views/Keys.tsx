@@ -72,14 +72,14 @@ function Create() {
         const { name, key } = await send<MadeKeyAnswer>("POST", "/keys", { ...body, expires_at });
         return { text: `Created ${name}.`, secret: key ?? "" };
     };
-    return <Action label="Create" needs="admin" ask={{ title: "Create a key", schema: NEW_KEY }} run={create} />;
+    return <Action label="Create" needs="key.make" ask={{ title: "Create a key", schema: NEW_KEY }} run={create} />;
 }
 
 function Revoke({ apiKey: { id, name } }: { apiKey: KeyAnswer }) {
     return (
         <Action
             label="Revoke"
-            needs="admin"
+            needs="key.revoke"
             look="danger"
             ask={{ title: `Revoke ${name || id}?`, text: "Programs that use it are refused from now on." }}
             run={() => send("DELETE", path`/keys/${id}`).then(() => `Revoked ${name || id}.`)}

@@ -85,7 +85,7 @@ function Add({ project, taken }: { project: string; taken: WebhookAnswer[] }) {
     return (
         <Action
             label="Add"
-            needs="admin"
+            needs="webhook.put"
             ask={{ title: `Add a webhook to ${project}`, schema: NEW_WEBHOOK }}
             run={add}
         />
@@ -98,7 +98,7 @@ function Actions({ webhook: { project_id, name, url, events, queue, disabled } }
         <>
             <Action
                 label={disabled ? "Enable" : "Disable"}
-                needs="admin"
+                needs="webhook.put"
                 ask={
                     disabled
                         ? undefined
@@ -115,7 +115,7 @@ function Actions({ webhook: { project_id, name, url, events, queue, disabled } }
             />
             <Action
                 label="Delete"
-                needs="admin"
+                needs="webhook.delete"
                 look="danger"
                 ask={{ title: `Delete ${name}?`, text: "Waiting deliveries are dropped." }}
                 run={() => send("DELETE", at).then(() => `Deleted ${name}.`)}

@@ -80,14 +80,14 @@ function Upload({ project }: { project: string }) {
         await request(addressOf(project, name), { method: "PUT", body: file });
         return `Stored ${name}.`;
     };
-    return <Action label="Upload" needs="enqueue" ask={{ title: `Upload to ${project}`, schema }} run={upload} />;
+    return <Action label="Upload" needs="artifact.put" ask={{ title: `Upload to ${project}`, schema }} run={upload} />;
 }
 
 function Delete({ project, name }: { project: string; name: string }) {
     return (
         <Action
             label="Delete"
-            needs="enqueue"
+            needs="artifact.delete"
             look="danger"
             ask={{ title: `Delete ${name}?`, text: "All its versions are deleted for good." }}
             run={() => send("DELETE", addressOf(project, name)).then(() => `Deleted ${name}.`)}

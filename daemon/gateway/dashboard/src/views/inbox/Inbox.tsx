@@ -1,19 +1,18 @@
-import type { QuestionListAnswer } from "../../api/schema";
+import type { ApprovalListAnswer, QuestionListAnswer } from "../../api/schema";
+import { may } from "../../api/session";
 import { useGet } from "../../state/load";
 import { href, route, search } from "../../state/route";
 import { Await } from "../../ui/Await";
 import { Card, Empty, Page } from "../../ui/layout";
 import { Pager, Table } from "../../ui/Table";
 import { Ago } from "../../ui/values";
-import { TaskActions } from "../workflows/actions";
-import { TASKS_MAX, useApprovals, WORKFLOWS_MAX } from "./approvals";
+import { Decide } from "../workflows/actions";
 import { Question } from "./Question";
 
 export function Inbox() {
     const questions = useGet<QuestionListAnswer>(
         `/questions${search({ limit: 20, cursor: route.value.query.cursor })}`,
     );
-    const approvals = useApprovals();
     return (
         <Page title="Inbox" about="What runs and workflows ask of people.">
             <Await of={questions}>
@@ -33,29 +32,43 @@ export function Inbox() {
                     </>
                 )}
             </Await>
-            <Card
-                title="Approvals"
-                note={`Of the ${WORKFLOWS_MAX} newest running workflows with up to ${TASKS_MAX} tasks, without their sub-workflows.`}
-            >
-                <Await of={approvals}>
-                    {(rows) => (
+            {may("workflow.list_approvals") && <Approvals />}
+        </Page>
+    );
+}
+
+function Approvals() {
+    const loaded = useGet<ApprovalListAnswer>(
+        `/approvals${search({ limit: 25, cursor: route.value.query.approvals })}`,
+    );
+    return (
+        <Card title="Approvals">
+            <Await of={loaded}>
+                {({ approvals, next_cursor }) => (
+                    <>
                         <Table
-                            rows={rows}
-                            id={({ workflow, task }) => `${workflow.id} ${task.id}`}
-                            empty="None of them waits for an approval."
+                            rows={approvals}
+                            id={({ workflow_id, task_id }) => `${workflow_id} ${task_id}`}
+                            empty={
+                                next_cursor
+                                    ? "None so far; the next page looks further."
+                                    : "No workflow waits for an approval."
+                            }
                             columns={{
-                                Workflow: ({ workflow }) => (
-                                    <a href={href(["workflows", workflow.id])}>{workflow.name || workflow.id}</a>
+                                Workflow: ({ workflow_id: id, workflow_name }) => (
+                                    <a href={href(["workflows", id])}>{workflow_name || id}</a>
                                 ),
-                                Task: ({ task }) => task.id,
-                                Project: ({ workflow }) => workflow.project_id,
-                                Asked: ({ task }) => <Ago time={task.started_at} />,
-                                Actions: ({ workflow, task }) => <TaskActions workflow={workflow} task={task} />,
+                                Task: ({ task_id }) => task_id,
+                                Project: ({ project_id }) => project_id,
+                                Asked: ({ asked_at }) => <Ago time={asked_at} />,
+                                "Times out": ({ until }) => until && <Ago time={until} />,
+                                Actions: ({ workflow_id, task_id }) => <Decide id={workflow_id} task={task_id} />,
                             }}
                         />
-                    )}
-                </Await>
-            </Card>
-        </Page>
+                        <Pager next={next_cursor} name="approvals" />
+                    </>
+                )}
+            </Await>
+        </Card>
     );
 }

@@ -34,23 +34,20 @@ export function Question({ question }: { question: QuestionAnswer }) {
             {data != null && <Json value={data} />}
             {!schema || schema.type === "boolean" ? (
                 <div class="actions">
-                    <Action label="Yes" needs="enqueue" look="primary" run={() => answer(true)} />
-                    <Action label="No" needs="enqueue" run={() => answer(false)} />
+                    <Action label="Yes" needs="run.signal" look="primary" run={() => answer(true)} />
+                    <Action label="No" needs="run.signal" run={() => answer(false)} />
                     {!schema && (
                         <Action
                             label="Answer otherwise"
-                            needs="enqueue"
+                            needs="run.signal"
                             ask={{ title, schema: { title: "Answer" } }}
                             run={answer}
                         />
                     )}
                 </div>
             ) : (
-                may("enqueue") && (
-                    <Form
-                        schema={{ title: "Answer", ...schema }}
-                        submit={(value) => perform("enqueue", () => answer(value))}
-                    >
+                may("run.signal") && (
+                    <Form schema={{ title: "Answer", ...schema }} submit={(value) => perform(() => answer(value))}>
                         <button class="primary">Answer</button>
                     </Form>
                 )

@@ -9,6 +9,7 @@ import { Json } from "../../ui/Json";
 import { Card, Facts, Notice, Page } from "../../ui/layout";
 import { Ago, idLink, link, moment } from "../../ui/values";
 import { Question } from "../inbox/Question";
+import { attributes } from "../search/parts";
 import { JobActions } from "./actions";
 import { Attempts } from "./Attempts";
 import { Journal } from "./Journal";
@@ -79,6 +80,7 @@ function About({ job }: { job: JobAnswer }) {
             facts={{
                 Queue: link("queues", job.queue),
                 Project: job.project_id,
+                Attributes: attributes("jobs", job.metadata),
                 Workflow: idLink(job.workflow_id),
                 Priority: job.priority,
                 Attempt: `${job.attempt} of ${job.max_attempts}`,

@@ -1,41 +1,41 @@
 import type { JobAnswer, JobListAnswer } from "../../api/schema";
-import { useGet } from "../../state/load";
-import { route, search } from "../../state/route";
+import { route } from "../../state/route";
 import { Await } from "../../ui/Await";
 import { Badge } from "../../ui/Badge";
-import { Tabs } from "../../ui/filters";
 import { elapsed } from "../../ui/format";
 import { Pager, Table } from "../../ui/Table";
 import { Ago, ErrorLine, idLink, link } from "../../ui/values";
+import { BulkActions, BulkStanding } from "../search/Bulk";
+import { wholeFilter } from "../search/filter";
+import { attributes, Choices, noneFound, useFound } from "../search/parts";
 
 const STATES = ["ready", "leased", "scheduled", "blocked", "succeeded", "dead", "cancelled"];
 
-/** Jobs by the state and the page that the address names. */
+/** The jobs that the address asks for. */
 export function JobList({ queue, project }: { queue?: string; project?: string }) {
-    const { state, cursor } = route.value.query;
-    const loaded = useGet<JobListAnswer>(
-        `/jobs${search({ queue, state, project_id: project, cursor, limit: 25 })}`,
-        2_000,
-    );
+    const { state } = route.value.query;
+    const filter = wholeFilter("jobs", { queue, project, state });
+    const loaded = useFound<JobListAnswer>("jobs", filter);
     return (
         <>
-            <Tabs name="state" options={[["", "all"], ...STATES.map((each): [string, string] => [each, each])]} />
+            <Choices name="state" states={STATES} />
+            <BulkStanding />
             <Await of={loaded}>
                 {(page) => (
                     <>
+                        {page.jobs.length > 0 && <BulkActions kind="jobs" filter={filter} state={state} />}
                         <Table
                             rows={page.jobs}
                             id={(job) => job.id}
-                            empty={
-                                page.next_cursor
-                                    ? "None so far; the next page looks further."
-                                    : "There are no such jobs."
-                            }
+                            empty={noneFound("jobs", page.next_cursor)}
                             columns={{
                                 Job: (job) => idLink(job.id),
                                 State: (job) => <Badge state={job.state} />,
                                 ...(queue ? {} : { Queue: (job: JobAnswer) => link("queues", job.queue) }),
                                 Project: (job) => job.project_id,
+                                ...(page.jobs.some((job) => job.metadata.attributes) && {
+                                    Attributes: (job: JobAnswer) => attributes("jobs", job.metadata),
+                                }),
                                 Attempt: (job) => `${job.attempt} of ${job.max_attempts}`,
                                 Enqueued: (job) => <Ago time={job.enqueued_at} />,
                                 Took: (job) =>

@@ -9,16 +9,18 @@ export function Jobs() {
     const { queue, project } = route.value.query;
     const suggestions = useShared().queues.data?.queues.map(({ name }) => name);
     return (
-        <Page
-            title="Jobs"
-            about="Jobs and runs, the oldest first. Press / to open one by its id."
-            actions={<Enqueue />}
-        >
+        <Page title="Jobs" about="Jobs and runs. Press / to open one by its id." actions={<Enqueue />}>
             <div class="card">
                 <Filters
                     filters={[
                         { name: "queue", label: "Queue", suggestions },
                         { name: "project", label: "Project" },
+                        {
+                            name: "filter",
+                            label: "Filter",
+                            isWide: true,
+                            placeholder: "attributes.customer = acme and error ~ timeout",
+                        },
                     ]}
                 />
                 <JobList queue={queue} project={project} />

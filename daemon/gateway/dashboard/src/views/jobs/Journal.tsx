@@ -42,7 +42,7 @@ function spanOf(job: JobAnswer, entry: EntryAnswer): Span {
             {["dead", "cancelled"].includes(job.state) && !job.workflow_id && (
                 <Action
                     label="Retry from here"
-                    needs="enqueue"
+                    needs="job.retry"
                     ask={{
                         title: `Retry from ${key}?`,
                         text: "This step and all later ones are forgotten, and run again.",

@@ -32,7 +32,7 @@ export function Enqueue({ queue }: { queue?: string }) {
     return (
         <Action
             label="Enqueue"
-            needs="enqueue"
+            needs="job.enqueue"
             ask={{ title: "Enqueue a job", schema: NEW_JOB, initial: { queue } }}
             run={enqueue}
         />
@@ -56,7 +56,7 @@ export function JobActions({ job }: { job: JobAnswer }) {
             {isOver && state !== "succeeded" && !job.workflow_id && (
                 <Action
                     label="Retry"
-                    needs="enqueue"
+                    needs="job.retry"
                     look="primary"
                     run={() => post("retry").then(() => `Put ${id} back.`)}
                 />
@@ -64,7 +64,7 @@ export function JobActions({ job }: { job: JobAnswer }) {
             {state === "blocked" && (
                 <Action
                     label="Signal"
-                    needs="enqueue"
+                    needs="run.signal"
                     run={signal}
                     ask={{
                         title: `Signal ${id}`,
@@ -74,10 +74,10 @@ export function JobActions({ job }: { job: JobAnswer }) {
                     }}
                 />
             )}
-            {queue !== "bravo.webhooks" && (
+            {!queue.startsWith("bravo.") && (
                 <Action<object>
                     label="Run again"
-                    needs="enqueue"
+                    needs="job.enqueue"
                     ask={{
                         title: `Run ${id} again`,
                         text: `This enqueues a new job in ${queue}, outside of any workflow and without order, concurrency or unique key.`,
@@ -92,7 +92,7 @@ export function JobActions({ job }: { job: JobAnswer }) {
             {!isOver && (
                 <Action
                     label="Cancel"
-                    needs="enqueue"
+                    needs="job.cancel"
                     look="danger"
                     ask={{
                         title: `Cancel ${id}?`,

@@ -1,22 +1,21 @@
 import { useState } from "preact/hooks";
 import { get } from "../../api/http";
 import type { ScheduleListAnswer, WorkersAnswer, WorkflowListAnswer } from "../../api/schema";
-import { useGet, useLoad } from "../../state/load";
+import { SELDOM_MS, useGet, useLoad } from "../../state/load";
 import { search } from "../../state/route";
 import { useShared } from "../../state/shared";
 import { Icon } from "../../ui/Icon";
 import { Card, Empty, Notice } from "../../ui/layout";
-import { useApprovals } from "../inbox/approvals";
 import * as concerns from "./concerns";
+import { useHeld } from "./held";
 
 const SHOWN_MAX = 8;
 const DAY_MS = 86_400_000;
 
 export function Attention({ workers }: { workers?: WorkersAnswer }) {
-    const { queues, cluster, questions } = useShared();
+    const { queues, cluster, questions, approvals } = useShared();
     const [isWhole, setWhole] = useState(false);
-    const schedules = useGet<ScheduleListAnswer>("/schedules?limit=1000", 5_000);
-    const approvals = useApprovals();
+    const schedules = useGet<ScheduleListAnswer>("/schedules?limit=1000", 5_000, SELDOM_MS);
     const failed = useLoad(
         "failed",
         () => {
@@ -24,13 +23,16 @@ export function Attention({ workers }: { workers?: WorkersAnswer }) {
             return get<WorkflowListAnswer>(`/workflows${search({ status: "failed", started_after: since, limit: 5 })}`);
         },
         5_000,
+        SELDOM_MS,
     );
     const served =
         workers && !workers.next_cursor ? new Set(workers.workers.flatMap((worker) => worker.queues)) : undefined;
+    const held = useHeld(concerns.stuck(queues.data?.queues ?? [], served));
     const all = [
         cluster.data && concerns.ofCluster(cluster.data),
         questions.data && concerns.ofQuestions(questions.data),
-        approvals.data?.map(({ workflow, task }) => concerns.ofApproval(workflow, task)),
+        approvals.data && concerns.ofApprovals(approvals.data),
+        held.map(concerns.ofHeld),
         failed.data?.workflows.map(concerns.ofFailed),
         queues.data?.queues.flatMap((queue) => concerns.ofQueue(queue, served)),
         schedules.data?.schedules.flatMap((schedule) => concerns.ofSchedule(schedule, schedules.data?.as_of ?? "")),

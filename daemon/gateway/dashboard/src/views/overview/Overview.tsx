@@ -1,6 +1,6 @@
 import { may } from "../../api/session";
 import type { WorkersAnswer, WorkflowListAnswer } from "../../api/schema";
-import { useGet } from "../../state/load";
+import { SELDOM_MS, useGet } from "../../state/load";
 import { href } from "../../state/route";
 import { useShared } from "../../state/shared";
 import { Await } from "../../ui/Await";
@@ -13,8 +13,8 @@ import { Attention } from "./Attention";
 
 export function Overview() {
     const { queues, cluster } = useShared();
-    const workers = useGet<WorkersAnswer>(may("read-all") ? "/workers?limit=1000" : undefined).data;
-    const workflows = useGet<WorkflowListAnswer>("/workflows?limit=8");
+    const workers = useGet<WorkersAnswer>(may("worker.list") ? "/workers?limit=1000" : undefined, 0, SELDOM_MS).data;
+    const workflows = useGet<WorkflowListAnswer>("/workflows?limit=8", 0, SELDOM_MS);
     const nodes = cluster.data?.nodes;
     return (
         <Page title="Overview" about={queues.data?.next_cursor && "The counts are those of the first 1,000 queues."}>
@@ -40,9 +40,9 @@ export function Overview() {
                 )}
             </Await>
             <Attention workers={workers} />
-            {queues.data && <Load />}
+            <Load />
             <Card title="Latest workflows" actions={<a href={href(["workflows"])}>All workflows</a>}>
-                <Await of={workflows}>{(page) => <WorkflowTable workflows={page.workflows} />}</Await>
+                <Await of={workflows}>{(page) => <WorkflowTable page={page} />}</Await>
             </Card>
         </Page>
     );

@@ -2,6 +2,7 @@
 import type * as Api from "../../api/schema";
 import { href } from "../../state/route";
 import { count, duration, plural, relative } from "../../ui/format";
+import type { Held } from "./held";
 
 export interface Concern {
     tone: "bad" | "warn";
@@ -12,6 +13,8 @@ export interface Concern {
 /** A replica is a few entries behind whenever something is written. */
 export const LAG_MAX = 1_000;
 const LATE_MS = 10_000;
+const STUCK_MS = 300_000;
+const APPROVALS_NAMED_MAX = 3;
 
 const bad = (text: string, to: string): Concern => ({ tone: "bad", text, to });
 const warn = (text: string, to: string): Concern => ({ tone: "warn", text, to });
@@ -35,15 +38,33 @@ export function ofCluster({ nodes, meta, partitions, paused }: Api.ClusterStateA
 export function ofQueue(queue: Api.QueueAnswer, served: Set<string> | undefined): Concern[] {
     const { name, ready, dead, paused, breaker } = queue;
     const [to, waited] = [href(["queues", name]), queue.oldest_ready_ms ?? 0];
-    // The nodes themselves deliver webhooks.
-    const isUnserved = !paused && waited > LATE_MS && served?.has(name) === false && name !== "bravo.webhooks";
     return [
         breaker !== "closed" && bad(`The breaker of ${name} is ${breaker.replace("_", " ")}: too many jobs failed`, to),
         dead > 0 && bad(`${plural(dead, "dead job")} in ${name}`, href(["queues", name], { state: "dead" })),
         paused && ready > 0 && warn(`${name} is paused with ${plural(ready, "job")} ready`, to),
-        isUnserved &&
+        isUnserved(queue, served) &&
             warn(`No worker for ${name}: ${plural(ready, "job")} ready, the oldest for ${duration(waited)}`, to),
     ].filter((concern) => !!concern);
+}
+
+/** The nodes themselves work on the queues whose names begin with `bravo.`. */
+function isUnserved({ name, paused, oldest_ready_ms }: Api.QueueAnswer, served: Set<string> | undefined): boolean {
+    return !paused && (oldest_ready_ms ?? 0) > LATE_MS && served?.has(name) === false && !name.startsWith("bravo.");
+}
+
+/** The queues whose ready jobs will not start, or have not for long; those that surely will not come first. */
+export function stuck(queues: Api.QueueAnswer[], served: Set<string> | undefined): Api.QueueAnswer[] {
+    const rank = (queue: Api.QueueAnswer) =>
+        queue.paused || queue.breaker === "open"
+            ? 3
+            : isUnserved(queue, served)
+              ? 2
+              : Number((queue.oldest_ready_ms ?? 0) > STUCK_MS);
+    return queues.filter((queue) => queue.ready > 0 && rank(queue) > 0).sort((a, b) => rank(b) - rank(a));
+}
+
+export function ofHeld({ id, name, queue }: Held): Concern {
+    return warn(`${name || id} is held up in ${queue}`, href(["workflows", id]));
 }
 
 export function ofWorker({ worker_id, breaker, set_aside_until }: Api.WorkerAnswer): Concern[] {
@@ -67,6 +88,10 @@ export function ofQuestions({ questions, next_cursor }: Api.QuestionListAnswer):
     return questions.length ? [warn(`${many} without an answer`, href(["inbox"]))] : [];
 }
 
-export function ofApproval({ id, name }: Api.WorkflowAnswer, task: Api.TaskAnswer): Concern {
-    return warn(`${name || id} waits for the approval of ${task.id}`, href(["workflows", id]));
+export function ofApprovals({ approvals, next_cursor }: Api.ApprovalListAnswer): Concern[] {
+    const many = (next_cursor ? "At least " : "") + plural(approvals.length, "task");
+    if (approvals.length > APPROVALS_NAMED_MAX) return [warn(`${many} wait for an approval`, href(["inbox"]))];
+    return approvals.map(({ workflow_id: id, workflow_name, task_id }) =>
+        warn(`${workflow_name || id} waits for the approval of ${task_id}`, href(["workflows", id])),
+    );
 }

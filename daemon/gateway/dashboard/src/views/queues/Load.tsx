@@ -1,91 +1,62 @@
-import type { QueueAnswer } from "../../api/schema";
-import { may } from "../../api/session";
-import { Chart } from "../../figures/Chart";
-import { route } from "../../state/route";
-import { levels, rates, samples } from "../../state/samples";
-import { useShared } from "../../state/shared";
-import { useStore } from "../../state/store";
+import type { LoadAnswer, LoadPoint } from "../../api/schema";
+import { Chart, type Point } from "../../figures/Chart";
+import { SELDOM_MS, useGet } from "../../state/load";
+import { route, search } from "../../state/route";
 import { Await } from "../../ui/Await";
 import { Tabs } from "../../ui/filters";
 import { duration } from "../../ui/format";
 import { Card, Empty } from "../../ui/layout";
-import { perSecond, useHistories } from "../scaling/history";
 
-const HOURS = ["1", "6", "24"];
-/** Each type's history is a call of up to 100 KB. */
-const TYPES_MAX = 20;
+const HOURS = ["1", "3", "24"];
+/** A node takes a sample every five seconds. */
+const EVERY_MS = 4_000;
 
 /** The charts of one queue, or of all. */
-export function Load({ queue }: { queue?: QueueAnswer }) {
-    const all = useShared().queues.data?.queues ?? [];
+export function Load({ queue }: { queue?: string }) {
     const hours = HOURS.find((each) => each === route.value.query.hours);
-    const busiest = (queue ? [queue] : all).toSorted((a, b) => b.arrived_total - a.arrived_total);
-    const types = [...new Set(busiest.map((each) => each.agent_type ?? each.name))];
-    const whose = queue
-        ? `the type ${types.join()}`
-        : types.length > TYPES_MAX
-          ? `the ${TYPES_MAX} busiest types of agents`
-          : "all types of agents";
-    const note = hours ? `What autoscaling remembers of ${whose}.` : "Sampled while this page is open.";
-    const tabs = may("read-all") && (
-        <Tabs name="hours" options={[["", "Live"], ...HOURS.map((each): [string, string] => [each, `${each} h`])]} />
-    );
+    const address = `/load${search({ queue, span_ms: hours && Number(hours) * 3_600_000 })}`;
+    const loaded = useGet<LoadAnswer>(address, EVERY_MS, SELDOM_MS);
     return (
-        <Card title="Load" note={note} actions={tabs}>
-            {hours ? (
-                <Remembered types={types.slice(0, TYPES_MAX).sort()} hours={Number(hours)} />
-            ) : (
-                <Sampled queue={queue?.name} />
-            )}
+        <Card
+            title="Load"
+            note={loaded.data && `In steps of ${duration(loaded.data.step_ms)}, as this node saw it since it started.`}
+            actions={
+                <Tabs
+                    name="hours"
+                    options={[["", "15 min"], ...HOURS.map((each): [string, string] => [each, `${each} h`])]}
+                />
+            }
+        >
+            <Await of={loaded}>
+                {({ points }) => (points.length ? <Charts points={points} /> : <Empty>There is no sample yet.</Empty>)}
+            </Await>
         </Card>
     );
 }
 
-function Sampled({ queue }: { queue?: string }) {
-    const all = useStore(samples);
-    if (all.length && queue && !all.at(-1)?.queues.has(queue))
-        return <Empty>This queue has not been sampled; the first 1,000 by name are.</Empty>;
+function Charts({ points }: { points: LoadPoint[] }) {
+    const levels = (field: Exclude<keyof LoadPoint, "at">) =>
+        points.flatMap((point): Point[] => (point[field] == null ? [] : [[Date.parse(point.at), point[field]]]));
+    const rates = (field: "arrived" | "succeeded" | "failed", perMs = 1_000) =>
+        points.map((point): Point => [Date.parse(point.at), (point[field] * perMs) / point.observed_ms]);
     return (
         <div class="charts">
             <Chart
                 series={[
-                    { name: "Arrived/s", tone: "busy", points: rates(all, "arrived", queue) },
-                    { name: "Done/s", tone: "good", points: rates(all, "succeeded", queue), isDashed: true },
+                    { name: "Arrived/s", tone: "busy", points: rates("arrived") },
+                    { name: "Done/s", tone: "good", points: rates("succeeded"), isDashed: true },
                 ]}
             />
+            <Chart series={[{ name: "Ready", tone: "warn", points: levels("ready") }]} />
+            <Chart series={[{ name: "In flight", tone: "busy", points: levels("leased") }]} />
             <Chart
                 series={[
-                    { name: "Ready", tone: "warn", points: levels(all, "ready", queue) },
-                    { name: "In flight", tone: "busy", points: levels(all, "leased", queue), isDashed: true },
+                    { name: "Failed/min", tone: "bad", points: rates("failed", 60_000) },
+                    { name: "Dead", tone: "idle", points: levels("dead"), isDashed: true },
                 ]}
             />
-            <Chart
-                series={[{ name: "Longest wait", tone: "idle", points: levels(all, "waitMs", queue) }]}
-                format={duration}
-            />
-            <Chart series={[{ name: "Dead", tone: "bad", points: levels(all, "dead", queue) }]} />
+            <Chart series={[{ name: "Longest wait", tone: "warn", points: levels("wait_ms") }]} format={duration} />
+            <Chart series={[{ name: "Mean work time", tone: "busy", points: levels("work_ms") }]} format={duration} />
         </div>
-    );
-}
-
-function Remembered({ types, hours }: { types: string[]; hours: number }) {
-    const spanMs = hours * 3_600_000;
-    return (
-        <Await of={useHistories(types)}>
-            {(histories) => (
-                <Chart
-                    height={220}
-                    series={[
-                        { name: "Arrived/s", tone: "busy", points: perSecond(histories, "arrivals", spanMs) },
-                        {
-                            name: "Done/s",
-                            tone: "good",
-                            points: perSecond(histories, "completed", spanMs),
-                            isDashed: true,
-                        },
-                    ]}
-                />
-            )}
-        </Await>
     );
 }

@@ -32,7 +32,7 @@ export function Queue({ id }: { id: string }) {
                     <div class="stats">
                         <QueueStats queues={[queue]} to={(state) => hrefWith({ state })} />
                     </div>
-                    <Load queue={queue} />
+                    <Load queue={id} />
                     <Card title="Jobs">
                         <JobList queue={id} />
                     </Card>

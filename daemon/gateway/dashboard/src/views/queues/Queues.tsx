@@ -1,9 +1,8 @@
+import { useRef } from "preact/hooks";
 import type { QueueAnswer, QueueListAnswer } from "../../api/schema";
 import { useGet } from "../../state/load";
 import { href, route, search } from "../../state/route";
-import { rates, samples } from "../../state/samples";
 import { useShared } from "../../state/shared";
-import { useStore } from "../../state/store";
 import { Await } from "../../ui/Await";
 import { Filters } from "../../ui/filters";
 import { compact, count, duration } from "../../ui/format";
@@ -17,7 +16,7 @@ export function Queues() {
     const { cursor, name = "" } = route.value.query;
     const first = useShared().queues;
     const later = useGet<QueueListAnswer>(cursor && `/queues${search({ limit: 1000, cursor })}`);
-    const recent = useStore(samples).slice(-4);
+    const rate = useRates((cursor ? later : first).data);
     const counts = Object.entries(COUNTED).map(([label, state]) => {
         const show = (queue: QueueAnswer) =>
             queue[state] ? (
@@ -29,10 +28,6 @@ export function Queues() {
             );
         return [label, show] as const;
     });
-    const rate = (queue: QueueAnswer) => {
-        const last = cursor ? undefined : rates(recent, "succeeded", queue.name).at(-1);
-        return last && compact(last[1]);
-    };
     return (
         <Page title="Queues" actions={<Enqueue />}>
             <div class="card">
@@ -64,4 +59,23 @@ export function Queues() {
             </div>
         </Page>
     );
+}
+
+/** Rates are taken over some seconds, since replicas of different ages answer. */
+const RATE_OVER_MS = 5_000;
+
+/** How fast each queue's total of successes grew since an earlier answer. */
+function useRates(page: QueueListAnswer | undefined): (queue: QueueAnswer) => string | undefined {
+    const pages = useRef<QueueListAnswer[]>([]).current;
+    const age = (earlier: QueueListAnswer | undefined) =>
+        Date.parse(page?.as_of ?? "") - Date.parse(earlier?.as_of ?? "");
+    if (page && page !== pages.at(-1)) pages.push(page);
+    while (age(pages[1]) >= RATE_OVER_MS) pages.shift();
+    const [before, ms] = [new Map(pages[0]?.queues.map((each) => [each.name, each.succeeded_total])), age(pages[0])];
+    return ({ name, succeeded_total }) => {
+        const earlier = before.get(name);
+        return earlier !== undefined && ms >= 1_000
+            ? compact((Math.max(0, succeeded_total - earlier) * 1_000) / ms)
+            : undefined;
+    };
 }

@@ -16,25 +16,18 @@ export function QueueActions({ queue }: { queue: QueueAnswer }) {
     };
     return (
         <>
-            {(paused || draining) && (
-                <Action
-                    label="Resume"
-                    needs="admin-all"
-                    look="primary"
-                    run={() => post("resume").then(() => `Resumed ${name}.`)}
-                />
-            )}
+            {(paused || draining) && <Resume name={name} />}
             {!paused && (
                 <Action
                     label="Pause"
-                    needs="admin-all"
+                    needs="queue.pause"
                     run={() => post("pause").then(() => `Paused ${name}: workers get none of its jobs.`)}
                 />
             )}
             {!draining && (
                 <Action
                     label="Drain"
-                    needs="admin-all"
+                    needs="queue.drain"
                     ask={{
                         title: `Drain ${name}?`,
                         text: "New jobs are refused until you resume it. Existing jobs still run.",
@@ -45,7 +38,7 @@ export function QueueActions({ queue }: { queue: QueueAnswer }) {
             {dead > 0 && (
                 <Action
                     label="Redrive"
-                    needs="admin-all"
+                    needs="queue.redrive"
                     ask={{ title: `Redrive ${name}?`, text: `Its ${plural(dead, "dead job")} will run again.` }}
                     run={async () => `Put ${plural((await post<RedriveAnswer>("redrive")).redriven, "job")} back.`}
                 />
@@ -53,7 +46,7 @@ export function QueueActions({ queue }: { queue: QueueAnswer }) {
             {waiting > 0 && (
                 <Action
                     label="Purge"
-                    needs="admin-all"
+                    needs="queue.purge"
                     look="danger"
                     ask={{
                         title: `Purge ${name}?`,
@@ -65,7 +58,7 @@ export function QueueActions({ queue }: { queue: QueueAnswer }) {
             {waiting + leased + dead === 0 && (
                 <Action
                     label="Delete"
-                    needs="admin-all"
+                    needs="queue.delete"
                     look="danger"
                     ask={{ title: `Delete ${name}?`, text: "Its configuration is lost." }}
                     run={remove}
@@ -73,6 +66,11 @@ export function QueueActions({ queue }: { queue: QueueAnswer }) {
             )}
         </>
     );
+}
+
+export function Resume({ name, label = "Resume" }: { name: string; label?: string }) {
+    const run = () => send("POST", path`/queues/${name}/resume`).then(() => `Resumed ${name}.`);
+    return <Action label={label} needs="queue.resume" look="primary" run={run} />;
 }
 
 const SETTINGS = {
@@ -93,7 +91,7 @@ export function Configure({ queue }: { queue: QueueAnswer }) {
     return (
         <Action<object>
             label="Configure"
-            needs="admin-all"
+            needs="queue.put"
             ask={{ title: `Configure ${queue.name}`, schema: object(SETTINGS), initial: queue }}
             run={(value) =>
                 send("PUT", path`/queues/${queue.name}`, { ...others, ...value }).then(

@@ -1,29 +1,24 @@
-import { get, path, send } from "../../api/http";
-import type { ForecastPointAnswer, ScalingAnswer } from "../../api/schema";
-import { Chart } from "../../figures/Chart";
+import { path, send } from "../../api/http";
+import type { ForecastPointAnswer, ScalingAnswer, ScalingEventAnswer, ScalingEventListAnswer } from "../../api/schema";
+import { Chart, type Point } from "../../figures/Chart";
 import { object } from "../../form/fields";
-import { useLoad } from "../../state/load";
-import type { Point } from "../../state/samples";
+import { useGet } from "../../state/load";
 import { Action } from "../../ui/Action";
 import { AwaitPage } from "../../ui/Await";
 import { Badge } from "../../ui/Badge";
 import { duration, sentence } from "../../ui/format";
 import { Card, Empty, Facts, Notice, Page } from "../../ui/layout";
-import { Table } from "../../ui/Table";
-import { Ago } from "../../ui/values";
-import { decisionsOf, noteDecision } from "./decisions";
-import { perSecond, useHistories } from "./history";
+import { Decisions } from "./Decisions";
+import { Events } from "./Events";
+import { perSecond, useHistory } from "./history";
 
 const PAST_MS = 3_600_000;
 /** The pool of the nodes themselves has no jobs, and so no history. */
 const NODES = "bravod";
 
 export function Pool({ id }: { id: string }) {
-    const loaded = useLoad(id, async () => {
-        const pool = await get<ScalingAnswer>(path`/scaling/${id}`);
-        noteDecision(pool);
-        return pool;
-    });
+    const loaded = useGet<ScalingAnswer>(path`/scaling/${id}`);
+    const events = useGet<ScalingEventListAnswer>(id === NODES ? undefined : path`/scaling/${id}/events`);
     return (
         <AwaitPage of={loaded} title={id} parent="Scaling">
             {(pool) => (
@@ -47,35 +42,27 @@ export function Pool({ id }: { id: string }) {
                             }}
                         />
                     </div>
-                    <Forecast pool={pool} />
-                    <Card title="Decisions" note="Those that were seen while a view of scaling was open.">
-                        <Table
-                            rows={decisionsOf(id)}
-                            id={({ at }) => at}
-                            empty="There has been none."
-                            numbers={["Present", "Needed"]}
-                            columns={{
-                                When: ({ at }) => <Ago time={at} />,
-                                Present: ({ current }) => current,
-                                Needed: ({ recommended }) => recommended,
-                                Why: ({ why }) => sentence(why),
-                            }}
-                        />
-                    </Card>
+                    <Forecast pool={pool} events={events.data?.events ?? []} />
+                    {id !== NODES && <Events type={id} loaded={events} />}
+                    <Decisions pool={pool} />
                 </Page>
             )}
         </AwaitPage>
     );
 }
 
-function Forecast({ pool: { agent_type, forecast, current } }: { pool: ScalingAnswer }) {
-    const histories = useHistories(agent_type === NODES || current == null ? [] : [agent_type]).data ?? [];
+function Forecast({
+    pool: { agent_type, forecast, current },
+    events,
+}: {
+    pool: ScalingAnswer;
+    events: ScalingEventAnswer[];
+}) {
+    const history = useHistory(agent_type === NODES || current == null ? undefined : agent_type);
     // Jobs a second times the seconds that each takes is the number of agents that they keep busy.
-    const seconds = (histories[0]?.service_ms ?? 0) / 1_000;
-    const came = seconds
-        ? perSecond(histories, "arrivals", PAST_MS).map(([at, rate]): Point => [at, rate * seconds])
-        : [];
-    const ahead = (field: Exclude<keyof ForecastPointAnswer, "at">) =>
+    const seconds = (history?.service_ms ?? 0) / 1_000;
+    const came = history && seconds ? perSecond(history, PAST_MS).map(([at, rate]): Point => [at, rate * seconds]) : [];
+    const ahead = (field: Exclude<keyof ForecastPointAnswer, "at" | "factor">) =>
         forecast.points.map((point): Point => [Date.parse(point.at), point[field]]);
     return (
         <Card
@@ -85,6 +72,11 @@ function Forecast({ pool: { agent_type, forecast, current } }: { pool: ScalingAn
             {came.length + forecast.points.length ? (
                 <Chart
                     height={260}
+                    periods={events.map(({ name, factor, from, until }) => ({
+                        name: `${name}, ${factor} ×`,
+                        from: Date.parse(from),
+                        to: Date.parse(until),
+                    }))}
                     series={[
                         { name: "Arrived", tone: "idle", points: came },
                         { name: "Median", tone: "busy", points: ahead("p50"), isDashed: true },
@@ -115,7 +107,7 @@ function Policy({ pool }: { pool: ScalingAnswer }) {
     return (
         <Action<object>
             label="Set policy"
-            needs="admin-all"
+            needs="scaling.put"
             ask={{ title: `The policy of ${agent_type}`, schema: POLICY, initial: pool }}
             run={(value) =>
                 send("PUT", path`/scaling/${agent_type}`, { behaviour, ...value }).then(

@@ -1,21 +1,15 @@
-import { get } from "../../api/http";
 import type { ScalingListAnswer } from "../../api/schema";
-import { useLoad } from "../../state/load";
+import { useGet } from "../../state/load";
 import { route, search } from "../../state/route";
 import { Await } from "../../ui/Await";
 import { sentence } from "../../ui/format";
 import { Page } from "../../ui/layout";
 import { Pager, Table } from "../../ui/Table";
 import { link } from "../../ui/values";
-import { noteDecision } from "./decisions";
 
 export function Pools() {
     const address = `/scaling${search({ limit: 100, cursor: route.value.query.cursor })}`;
-    const loaded = useLoad(address, async () => {
-        const page = await get<ScalingListAnswer>(address);
-        page.scaling.forEach(noteDecision);
-        return page;
-    });
+    const loaded = useGet<ScalingListAnswer>(address);
     return (
         <Page title="Scaling" about="How many agents of each type there should be, and why.">
             <div class="card">

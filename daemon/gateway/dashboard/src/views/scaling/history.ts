@@ -1,42 +1,30 @@
-/** The arrivals and completions that autoscaling remembers: the only history of rates that nodes keep. */
+/** The arrivals that autoscaling remembers, which are what its forecast is about. */
 import { ApiError, get, path } from "../../api/http";
 import type { ScalingHistoryAnswer as History } from "../../api/schema";
-import { type Loaded, useLoad } from "../../state/load";
-import type { Point } from "../../state/samples";
+import type { Point } from "../../figures/Chart";
+import { useLoad } from "../../state/load";
 
 const EVERY_MS = 60_000;
 const POINTS_MAX = 180;
 
-/** The histories of those of the types that have one. */
-export function useHistories(types: string[]): Loaded<History[]> {
-    const load = async () => {
-        const histories = [];
-        for (const type of types) {
-            try {
-                histories.push(await get<History>(path`/scaling/${type}/history`));
-            } catch (error) {
-                if (!(error instanceof ApiError && error.status === 404)) throw error;
-            }
-        }
-        return histories;
-    };
-    return useLoad(`types ${types.join()}`, load, EVERY_MS);
+/** The history of a type, if it has one. */
+export function useHistory(type: string | undefined): History | null | undefined {
+    const load = () =>
+        get<History>(path`/scaling/${type ?? ""}/history`).catch((error: unknown) => {
+            if (error instanceof ApiError && error.status === 404) return null;
+            throw error;
+        });
+    return useLoad(type, load, EVERY_MS).data;
 }
 
-/** Jobs a second of all histories together, over the last `spanMs` or as far as any goes back. */
-export function perSecond(histories: History[], field: "arrivals" | "completed", spanMs: number): Point[] {
-    const [first] = histories;
-    if (!first) return [];
-    const ticks = Math.min(
-        Math.ceil(spanMs / first.tick_ms),
-        Math.max(...histories.map((each) => each[field]?.length ?? 0)),
-    );
+/** Arrivals a second, over the last `spanMs` or as far as the history goes back. */
+export function perSecond({ arrivals, tick_ms, at }: History, spanMs: number): Point[] {
+    const ticks = Math.min(Math.ceil(spanMs / tick_ms), arrivals.length);
     const step = Math.ceil(ticks / POINTS_MAX);
     const points: Point[] = [];
     for (let back = 0; step > 0 && back + step <= ticks; back += step) {
-        const counts = histories.flatMap((each) => each[field]?.slice(-back - step, -back || undefined) ?? []);
-        const jobs = counts.reduce((sum, count) => sum + count, 0);
-        points.unshift([Date.parse(first.at) - back * first.tick_ms, (jobs * 1_000) / (step * first.tick_ms)]);
+        const jobs = arrivals.slice(-back - step, -back || undefined).reduce((sum, count) => sum + count, 0);
+        points.unshift([Date.parse(at) - back * tick_ms, (jobs * 1_000) / (step * tick_ms)]);
     }
     return points;
 }

@@ -9,8 +9,7 @@ import { count, duration } from "../../ui/format";
 import { Json } from "../../ui/Json";
 import { Card, Empty, Facts, Page } from "../../ui/layout";
 import { Ago, idLink, moment } from "../../ui/values";
-import { enqueue } from "../jobs/actions";
-import { start } from "../workflows/actions";
+import { Backfill, History, RunNow } from "./runs";
 
 export function Schedule({ id }: { id: string }) {
     const loaded = useGet<ScheduleAnswer>(path`/schedules/${id}`);
@@ -58,13 +57,14 @@ export function Schedule({ id }: { id: string }) {
                             <Json value={schedule.job ?? schedule.workflow} />
                         </Card>
                     </div>
+                    <History name={id} />
                 </Page>
             )}
         </AwaitPage>
     );
 }
 
-function Actions({ schedule: { name, paused, job, workflow } }: { schedule: ScheduleAnswer }) {
+function Actions({ schedule: { name, paused } }: { schedule: ScheduleAnswer }) {
     const address = path`/schedules/${name}`;
     const remove = async () => {
         await send("DELETE", address);
@@ -73,18 +73,11 @@ function Actions({ schedule: { name, paused, job, workflow } }: { schedule: Sche
     };
     return (
         <>
-            <Action
-                label="Run now"
-                needs="enqueue"
-                run={() => (job ? enqueue(job) : start(workflow))}
-                ask={{
-                    title: `Run ${name} now?`,
-                    text: "This starts the same beside the schedule: it is not counted, and may overlap with the schedule's own runs.",
-                }}
-            />
+            <RunNow name={name} />
+            <Backfill name={name} />
             <Action
                 label={paused ? "Resume" : "Pause"}
-                needs="admin"
+                needs="schedule.pause"
                 run={() =>
                     send("POST", `${address}/${paused ? "resume" : "pause"}`).then(
                         () => `${paused ? "Resumed" : "Paused"} ${name}.`,
@@ -93,7 +86,7 @@ function Actions({ schedule: { name, paused, job, workflow } }: { schedule: Sche
             />
             <Action
                 label="Delete"
-                needs="admin"
+                needs="schedule.delete"
                 look="danger"
                 ask={{ title: `Delete ${name}?`, text: "What it has started goes on." }}
                 run={remove}

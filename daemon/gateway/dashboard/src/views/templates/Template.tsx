@@ -76,8 +76,7 @@ function Start({ name, template }: { name: string; template: TemplateAnswer }) {
     const submit = async (value: unknown, button: string) => {
         const body = value as { input?: unknown };
         setPreview(undefined);
-        if (button === "start")
-            await perform("enqueue", () => start({ ...body, template: name, template_version: version }));
+        if (button === "start") await perform(() => start({ ...body, template: name, template_version: version }));
         else
             setPreview(
                 await send<PreviewAnswer>("POST", path`/templates/${name}/preview?version=${version ?? 1}`, {
@@ -90,7 +89,7 @@ function Start({ name, template }: { name: string; template: TemplateAnswer }) {
             <Card title="Start a workflow">
                 <Form schema={schema} initial={{ name, input: input ?? undefined }} submit={submit}>
                     <button value="preview">Preview</button>
-                    {may("enqueue") && (
+                    {may("workflow.start") && (
                         <button class="primary" value="start">
                             Start
                         </button>

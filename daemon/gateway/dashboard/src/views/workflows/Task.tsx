@@ -10,7 +10,7 @@ import { Card, Facts, Notice } from "../../ui/layout";
 import { Pager, Table } from "../../ui/Table";
 import { ErrorLine, idLink, link, moment } from "../../ui/values";
 import { Attempts } from "../jobs/Attempts";
-import { TaskActions } from "./actions";
+import { RetryFrom, TaskActions } from "./actions";
 import { standing, type Whys } from "./reasons";
 
 /** The chosen task: what went in, what came out, and its attempts or items. */
@@ -23,7 +23,8 @@ export function Task({ workflow, task, whys }: { workflow: WorkflowAnswer; task:
     useEffect(() => frame.current?.scrollIntoView({ block: "nearest" }), []);
     const actions = (
         <>
-            <TaskActions workflow={workflow} task={task} />
+            <TaskActions why={whys.get(task.id)} />
+            <RetryFrom workflow={workflow} task={task} />
             <a class="button" href={hrefWith({ task: undefined })}>
                 Close
             </a>

@@ -11,6 +11,7 @@ import { elapsed } from "../../ui/format";
 import { Json } from "../../ui/Json";
 import { Card, Facts, Notice, Page } from "../../ui/layout";
 import { idLink, link, moment } from "../../ui/values";
+import { attributes } from "../search/parts";
 import { WorkflowActions } from "./actions";
 import { Holdups } from "./Holdups";
 import { standing, useWhys } from "./reasons";
@@ -35,7 +36,7 @@ function Shown({ workflow }: { workflow: WorkflowAnswer }) {
     const { id, name, status, phase, error } = workflow;
     const tasks = workflow.tasks ?? [];
     const { task: chosen, show } = route.value.query;
-    const whys = useWhys(workflow, chosen);
+    const whys = useWhys(workflow);
     const task = tasks.find((task) => task.id === chosen);
     const nodes = tasks.map((task) => ({
         id: task.id,
@@ -60,6 +61,7 @@ function Shown({ workflow }: { workflow: WorkflowAnswer }) {
                         Tasks: <Progress workflow={workflow} />,
                         Phase: phase !== "forward" && phase?.replace("_", " "),
                         Project: workflow.project_id,
+                        Attributes: attributes("workflows", workflow.metadata),
                         "Part of": idLink(workflow.parent_id),
                         Template: workflow.template && (
                             <>

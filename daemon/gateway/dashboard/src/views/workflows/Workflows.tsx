@@ -1,25 +1,22 @@
-import { get } from "../../api/http";
 import type { WorkflowAnswer, WorkflowListAnswer } from "../../api/schema";
-import { useLoad } from "../../state/load";
-import { href, route, search } from "../../state/route";
+import { href, route } from "../../state/route";
 import { Await } from "../../ui/Await";
 import { Badge, toneOf } from "../../ui/Badge";
-import { Filters, Tabs } from "../../ui/filters";
+import { Filters } from "../../ui/filters";
 import { elapsed } from "../../ui/format";
 import { Page } from "../../ui/layout";
 import { Pager, Table } from "../../ui/Table";
 import { Ago, ErrorLine, link, Meter } from "../../ui/values";
+import { BulkActions, BulkStanding } from "../search/Bulk";
+import { wholeFilter } from "../search/filter";
+import { attributes, Choices, noneFound, useFound } from "../search/parts";
 
 const STATES = ["running", "paused", "succeeded", "failed", "cancelled"];
 
 export function Workflows() {
-    const { status, project, template, hours, cursor } = route.value.query;
-    const loaded = useLoad(search({ status, project, template, hours, cursor, limit: 25 }), () => {
-        const since = Number(hours) > 0 ? new Date(Date.now() - Number(hours) * 3_600_000).toJSON() : undefined;
-        return get<WorkflowListAnswer>(
-            `/workflows${search({ status, project_id: project, template, started_after: since, cursor, limit: 25 })}`,
-        );
-    });
+    const { status, project, template } = route.value.query;
+    const filter = wholeFilter("workflows", { project, template, status });
+    const loaded = useFound<WorkflowListAnswer>("workflows", filter);
     return (
         <Page
             title="Workflows"
@@ -34,26 +31,23 @@ export function Workflows() {
                     filters={[
                         { name: "project", label: "Project" },
                         { name: "template", label: "Template" },
+                        {
+                            name: "filter",
+                            label: "Filter",
+                            isWide: true,
+                            placeholder: "attributes.customer = acme and name ~ order",
+                        },
                     ]}
                 />
-                <div class="card-head">
-                    <Tabs
-                        name="status"
-                        options={[["", "all"], ...STATES.map((each): [string, string] => [each, each])]}
-                    />
-                    <Tabs
-                        name="hours"
-                        options={[
-                            ["", "any time"],
-                            ["1", "last hour"],
-                            ["24", "last day"],
-                        ]}
-                    />
-                </div>
+                <Choices name="status" states={STATES} />
+                <BulkStanding />
                 <Await of={loaded}>
                     {(page) => (
                         <>
-                            <WorkflowTable workflows={page.workflows} />
+                            {page.workflows.length > 0 && (
+                                <BulkActions kind="workflows" filter={filter} state={status} />
+                            )}
+                            <WorkflowTable page={page} />
                             <Pager next={page.next_cursor} />
                         </>
                     )}
@@ -67,12 +61,12 @@ export function Progress({ workflow: { tasks_total, tasks_open, status } }: { wo
     return <Meter value={tasks_total - tasks_open} max={tasks_total} tone={toneOf(status)} />;
 }
 
-export function WorkflowTable({ workflows }: { workflows: WorkflowAnswer[] }) {
+export function WorkflowTable({ page: { workflows, next_cursor } }: { page: WorkflowListAnswer }) {
     return (
         <Table
             rows={workflows}
             id={({ id }) => id}
-            empty="There are no such workflows."
+            empty={noneFound("workflows", next_cursor)}
             columns={{
                 Workflow: ({ id, name, error }) => (
                     <>
@@ -83,6 +77,9 @@ export function WorkflowTable({ workflows }: { workflows: WorkflowAnswer[] }) {
                 Status: ({ status }) => <Badge state={status} />,
                 Tasks: (workflow) => <Progress workflow={workflow} />,
                 Project: ({ project_id }) => project_id,
+                ...(workflows.some(({ metadata }) => metadata?.attributes) && {
+                    Attributes: ({ metadata }: WorkflowAnswer) => attributes("workflows", metadata),
+                }),
                 Template: ({ template }) => link("templates", template),
                 Started: ({ started_at }) => <Ago time={started_at} />,
                 Duration: ({ started_at, finished_at }) => elapsed(started_at, finished_at),

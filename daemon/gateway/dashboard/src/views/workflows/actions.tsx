@@ -1,9 +1,8 @@
 import { path, send } from "../../api/http";
-import type { TaskAnswer, WorkflowAnswer, WorkflowStatusAnswer } from "../../api/schema";
+import type { TaskAnswer, TaskWhy, WorkflowAnswer, WorkflowStatusAnswer } from "../../api/schema";
 import { object } from "../../form/fields";
 import { go, href } from "../../state/route";
 import { Action } from "../../ui/Action";
-import { blockers } from "./reasons";
 
 /** Starts a workflow and leads to it. */
 export async function start(body: unknown): Promise<string> {
@@ -16,14 +15,16 @@ export function WorkflowActions({ workflow: { id, status } }: { workflow: Workfl
     const post = (verb: string, done: string) => () => send("POST", path`/workflows/${id}/${verb}`).then(() => done);
     return (
         <>
-            {status === "running" && <Action label="Pause" needs="enqueue" run={post("pause", `Paused ${id}.`)} />}
+            {status === "running" && (
+                <Action label="Pause" needs="workflow.pause" run={post("pause", `Paused ${id}.`)} />
+            )}
             {status === "paused" && (
-                <Action label="Resume" needs="enqueue" look="primary" run={post("resume", `Resumed ${id}.`)} />
+                <Action label="Resume" needs="workflow.resume" look="primary" run={post("resume", `Resumed ${id}.`)} />
             )}
             {["failed", "cancelled"].includes(status) && (
                 <Action
                     label="Retry"
-                    needs="enqueue"
+                    needs="workflow.retry"
                     look="primary"
                     run={post("retry", `${id} goes on with what did not succeed.`)}
                 />
@@ -31,7 +32,7 @@ export function WorkflowActions({ workflow: { id, status } }: { workflow: Workfl
             {["pending", "running", "paused"].includes(status) && (
                 <Action
                     label="Cancel"
-                    needs="enqueue"
+                    needs="workflow.cancel"
                     look="danger"
                     run={post("cancel", `Cancelled ${id}.`)}
                     ask={{ title: `Cancel ${id}?`, text: "It ends at once. Finished tasks are not compensated." }}
@@ -41,40 +42,66 @@ export function WorkflowActions({ workflow: { id, status } }: { workflow: Workfl
     );
 }
 
-/** What a task waits for from a person, if anything. */
-export function TaskActions({ workflow: { id }, task }: { workflow: WorkflowAnswer; task: TaskAnswer }) {
-    const signal = (name: string, value: unknown, done: string) =>
-        send("POST", path`/workflows/${id}/signals/${name}`, value).then(() => done);
-    const [name] = blockers(task, "signal");
-    if (name) {
-        return (
-            <Action<{ value?: unknown }>
-                label="Send signal"
-                needs="enqueue"
-                look="primary"
-                ask={{
-                    title: `Send ${name} to ${id}`,
-                    schema: object({ value: { title: "Value", description: "It becomes the task's result." } }),
-                }}
-                run={({ value = null }) => signal(name, value, `Sent ${name} to ${id}.`)}
-            />
-        );
-    }
-    if (!task.blocked_on?.includes("approval")) return null;
+/** Has a task of a workflow that is over done anew. A sub-workflow is retried with the workflow above it. */
+export function RetryFrom({
+    workflow: { id, finished_at, parent_id },
+    task,
+}: {
+    workflow: WorkflowAnswer;
+    task: TaskAnswer;
+}) {
+    if (!finished_at || parent_id || !task.finished_at) return null;
+    const retry = () => send("POST", path`/workflows/${id}/retry`, { from: task.id });
+    return (
+        <Action
+            label="Retry from here"
+            needs="workflow.retry"
+            ask={{
+                title: `Retry ${id} from ${task.id}?`,
+                text: "This task and all that depend on it lose their results and run again, as does what did not succeed. Nothing is compensated first.",
+            }}
+            run={() => retry().then(() => `${id} runs again from ${task.id}.`)}
+        />
+    );
+}
+
+const signal = (id: string, name: string, value: unknown) =>
+    send("POST", path`/workflows/${id}/signals/${name}`, value);
+
+/** What a task waits for from a person, if anything; also where that is in its sub-workflow. */
+export function TaskActions({ why }: { why: TaskWhy | undefined }) {
+    if (!why?.signal) return null;
+    const { workflow_id: id, signal: name } = why;
+    if (why.reason === "approval") return <Decide id={id} task={name} />;
+    return (
+        <Action<{ value?: unknown }>
+            label="Send signal"
+            needs="workflow.signal"
+            look="primary"
+            ask={{
+                title: `Send ${name} to ${id}`,
+                schema: object({ value: { title: "Value", description: "It becomes the task's result." } }),
+            }}
+            run={({ value = null }) => signal(id, name, value).then(() => `Sent ${name} to ${id}.`)}
+        />
+    );
+}
+
+export function Decide({ id, task }: { id: string; task: string }) {
     return (
         <>
             <Action
                 label="Approve"
-                needs="enqueue"
+                needs="workflow.signal"
                 look="primary"
-                run={() => signal(task.id, true, `Approved ${task.id} of ${id}.`)}
+                run={() => signal(id, task, true).then(() => `Approved ${task} of ${id}.`)}
             />
             <Action
                 label="Reject"
-                needs="enqueue"
+                needs="workflow.signal"
                 look="danger"
-                ask={{ title: `Reject ${task.id}?`, text: "The task fails, and its workflow with it." }}
-                run={() => signal(task.id, false, `Rejected ${task.id} of ${id}.`)}
+                ask={{ title: `Reject ${task}?`, text: "The task fails, and its workflow with it." }}
+                run={() => signal(id, task, false).then(() => `Rejected ${task} of ${id}.`)}
             />
         </>
     );

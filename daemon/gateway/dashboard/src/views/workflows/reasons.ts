@@ -1,59 +1,54 @@
 /** What each task of a workflow does or waits for, in words. */
-import { get, path } from "../../api/http";
-import type { TaskAnswer, WhyAnswer, WorkflowAnswer } from "../../api/schema";
-import { useLoad } from "../../state/load";
+import { path } from "../../api/http";
+import type { TaskAnswer, TaskWhy, WorkflowAnswer, WorkflowWhyAnswer } from "../../api/schema";
+import { useGet } from "../../state/load";
 import { type Tone, toneOf } from "../../ui/Badge";
-import { elapsed, plural } from "../../ui/format";
+import { elapsed, plural, relative } from "../../ui/format";
 
-/** Each reason is a call. */
-const ASKED_MAX = 12;
+/** Reasons by the id of the task. */
+export type Whys = Map<string, TaskWhy>;
 
-/** Reasons by the id of the job. */
-export type Whys = Map<string, WhyAnswer>;
+/** Reasons that pass by themselves. */
+const PASSING = ["not_waiting", "behind", "scheduled", "timer", "child", "starting"];
 
 const BRIEFLY: Record<string, string> = {
+    not_waiting: "With a worker",
+    starting: "About to begin",
     no_workers: "No worker for its queue",
     no_matching_worker: "No worker has its labels",
     behind: "Waits its turn",
     concurrency_limited: "Held by a concurrency limit",
     rate_limited: "Held by a rate limit",
     paused: "Held by a pause",
+    workflow_paused: "Held by a pause",
     backoff: "Failed; will be tried again",
     breaker_open: "Held by an open breaker",
     answer: "Waits for an answer",
+    approval: "Waits for approval",
+    child: "Waits for its children",
 };
 
-/** A task is `ready` while its job waits for a worker. */
-export function isUnderWay({ state }: TaskAnswer): boolean {
-    return state === "ready" || state === "running";
+export function isHeld({ reason }: TaskWhy): boolean {
+    return !PASSING.includes(reason);
 }
 
-/** Asks why the jobs of tasks wait, that of the chosen task first. */
-export function useWhys(workflow: WorkflowAnswer, chosen: string | undefined): Whys {
-    const load = async () => {
-        const open = (workflow.tasks ?? []).filter(isUnderWay);
-        const jobs = open
-            .sort((a, b) => Number(b.id === chosen) - Number(a.id === chosen))
-            .flatMap((task) => task.job_id ?? []);
-        const whys: Whys = new Map();
-        for (const job of jobs.slice(0, ASKED_MAX)) whys.set(job, await get<WhyAnswer>(path`/jobs/${job}/why`));
-        return whys;
-    };
-    return useLoad(workflow.id, load).data ?? new Map<string, WhyAnswer>();
-}
-
-/** The rest of each entry of `blocked_on` that is of this kind. */
-export function blockers(task: TaskAnswer, kind: "task" | "signal"): string[] {
-    return (task.blocked_on ?? [])
-        .filter((what) => what.startsWith(`${kind} `))
-        .map((what) => what.slice(kind.length + 1));
+/** The reasons of the tasks that are under way; a task is `ready` while its job waits for a worker. */
+export function useWhys({ id, finished_at, tasks }: WorkflowAnswer): Whys {
+    const open = new Set(tasks?.filter(({ state }) => state === "ready" || state === "running").map(({ id }) => id));
+    const whys =
+        useGet<WorkflowWhyAnswer>(finished_at ? undefined : path`/workflows/${id}/why?consistency=stale`).data?.tasks ??
+        [];
+    return new Map(whys.filter(({ task_id }) => open.has(task_id)).map((why) => [why.task_id, why]));
 }
 
 export function standing(task: TaskAnswer, whys: Whys): { tone: Tone; text: string } {
-    const { state, started_at, finished_at } = task;
-    if (isUnderWay(task)) return underWay(task, whys.get(task.job_id ?? ""));
+    const { state, started_at, finished_at, items, workflow_id } = task;
+    const why = whys.get(task.id);
+    const done = items && `${items.done} of ${plural(items.total, "item")} done`;
+    if (why && isHeld(why)) return { tone: "warn", text: done ? `${briefly(why)}; ${done}` : briefly(why) };
+    if (why) return { tone: "busy", text: done ?? (workflow_id ? `Runs ${workflow_id}` : briefly(why)) };
 
-    const before = blockers(task, "task");
+    const before = (task.blocked_on ?? []).flatMap((what) => /^task (.*)/.exec(what)?.[1] ?? []);
     if (before.length)
         return {
             tone: "idle",
@@ -63,15 +58,8 @@ export function standing(task: TaskAnswer, whys: Whys): { tone: Tone; text: stri
     return { tone: toneOf(state), text: state.charAt(0).toUpperCase() + state.slice(1) + took };
 }
 
-function underWay(task: TaskAnswer, why: WhyAnswer | undefined): { tone: Tone; text: string } {
-    const [signal] = blockers(task, "signal");
-    if (task.blocked_on?.includes("approval")) return { tone: "warn", text: "Waits for approval" };
-    if (signal) return { tone: "warn", text: `Waits for the signal ${signal}` };
-    if (task.blocked_on?.includes("timer")) return { tone: "busy", text: "Waits for its timer" };
-    if (task.items) return { tone: "busy", text: `${task.items.done} of ${plural(task.items.total, "item")} done` };
-    if (task.workflow_id) return { tone: "busy", text: `Runs ${task.workflow_id}` };
-    if (!why) return task.state === "ready" ? { tone: "warn", text: "Ready" } : { tone: "busy", text: "Running" };
-    return why.reason === "not_waiting"
-        ? { tone: "busy", text: "With a worker" }
-        : { tone: "warn", text: BRIEFLY[why.reason] ?? why.detail };
+function briefly({ reason, detail, signal, until }: TaskWhy): string {
+    if (reason === "workflow_signal") return `Waits for the signal ${signal ?? ""}`;
+    if (reason === "timer" && until) return `Goes on ${relative(until)}`;
+    return BRIEFLY[reason] ?? detail.charAt(0).toUpperCase() + detail.slice(1);
 }

@@ -1,0 +1,164 @@
+#!/usr/bin/env node
+// Measures what the dashboard costs, at three nodes of `bravod dev`: the throughput of `bravo bench` with and without
+// viewers, then how soon the overview is painted when the nodes hold many jobs. Viewers replay the requests that Chromium
+// was seen to make under the same load, so that browsers do not take the processors.
+//
+//   BRAVO_BIN=target/release benches/dashboard.mjs [--jobs 1000000] [--viewers 10] [--rounds 4] [--seconds 30]
+//
+// Needs Chromium, and the tools that `daemon/gateway/dashboard/test.sh --build` installs.
+import { execFile, execFileSync, spawn } from "node:child_process";
+import { once, setMaxListeners } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { parseArgs, promisify } from "node:util";
+
+const DEFAULTS = { jobs: "1000000", viewers: "10", rounds: "4", seconds: "30", port: "17700" };
+const options = Object.fromEntries(
+    Object.entries(DEFAULTS).map(([name, value]) => [name, { type: "string", default: value }]),
+);
+const { jobs, viewers, rounds, seconds, port } = parseArgs({ options }).values;
+/** A busy overview has made each of its requests once in this time. */
+const CYCLE_MS = 30_000;
+const SETTLE_MS = 8_000;
+
+const target = resolve(process.env.CARGO_TARGET_DIR ?? fileURLToPath(new URL("../target", import.meta.url)));
+const program = (name) => resolve(process.env.BRAVO_BIN ?? join(target, "release"), name);
+const { chromium } = createRequire(join(target, "dashboard/package.json"))("@playwright/test");
+const urls = [0, 10, 20].map((step) => `http://127.0.0.1:${Number(port) + step}`);
+
+function median(values) {
+    const sorted = values.toSorted((a, b) => a - b);
+    return (sorted[(sorted.length - 1) >> 1] + sorted[sorted.length >> 1]) / 2;
+}
+
+async function bench(...more) {
+    const line = ["bench", "--server", urls.join(), "--output", "json", ...more.map(String)];
+    return JSON.parse((await promisify(execFile)(program("bravo"), line)).stdout);
+}
+
+async function inBrowser(use) {
+    const executablePath = execFileSync("which", ["chromium"], { encoding: "utf8" }).trim();
+    const browser = await chromium.launch({ executablePath });
+    return use(browser).finally(() => browser.close());
+}
+
+/** The streams that an overview holds open on a busy cluster, and its other requests with their times in a cycle. */
+async function record(browser) {
+    const [page, streams, reads] = [await browser.newPage(), new Set(), []];
+    const load = bench("--seconds", (SETTLE_MS + CYCLE_MS) / 1_000 + 5);
+    let began = Infinity;
+    page.on("response", (answer) => {
+        const [path, at] = [answer.url().slice(urls[0].length), performance.now() - began];
+        if (answer.headers()["content-type"] === "text/event-stream") streams.add(path);
+        else if (at >= 0 && at < CYCLE_MS) reads.push({ at, path });
+    });
+    await page.goto(urls[0]);
+    await sleep(SETTLE_MS);
+    began = performance.now();
+    await Promise.all([sleep(CYCLE_MS), load]);
+    return { streams: [...streams], reads };
+}
+
+/** One viewer, who opened the page at a time of its own, until the signal ends it. Gives the statuses of its answers. */
+async function replay({ streams, reads }, number, signal) {
+    setMaxListeners(Infinity, signal);
+    const ask = async (path, delayMs) => {
+        await sleep(delayMs, undefined, { signal });
+        const answer = await fetch(urls[number % urls.length] + path, { signal });
+        await answer.body.pipeTo(new WritableStream()).catch(() => undefined);
+        return answer.status;
+    };
+    const cycles = Array.from({ length: Math.ceil(Number(seconds) / (CYCLE_MS / 1_000)) + 1 }, (_, cycle) => cycle);
+    const shifted = (at) => (at + (number * CYCLE_MS * 0.97) / Number(viewers)) % CYCLE_MS;
+    const asked = [
+        ...streams.map((path) => ask(path, 0)),
+        ...cycles.flatMap((cycle) => reads.map(({ at, path }) => ask(path, cycle * CYCLE_MS + shifted(at)))),
+    ];
+    return (await Promise.allSettled(asked)).flatMap(
+        ({ value, reason }) => value ?? (reason.name === "AbortError" ? [] : 0),
+    );
+}
+
+async function throughput() {
+    const seen = await inBrowser(record);
+    console.log(
+        `an open overview: ${seen.reads.length} requests in ${CYCLE_MS / 1_000} s, streams: ${seen.streams.join()}`,
+    );
+    const [alone, watched] = [[], []];
+    for (let run = 0; run < 2 * Number(rounds); run++) {
+        // Alone, watched, watched, alone: the nodes fill up meanwhile, which then favours neither.
+        const count = [1, 2].includes(run % 4) ? Number(viewers) : 0;
+        const stops = Array.from({ length: count }, () => new AbortController());
+        const replays = stops.map(({ signal }, number) => replay(seen, number, signal));
+        const rate = (await bench("--seconds", seconds)).finished_per_second;
+        for (const stop of stops) stop.abort();
+        const statuses = (await Promise.all(replays)).flat();
+        (count ? watched : alone).push(rate);
+        const failed = statuses.filter((status) => status !== 200).length;
+        console.log(`${count} viewers: ${rate.toFixed(0)} jobs/s; ${statuses.length} requests, ${failed} failed`);
+    }
+    const percent = (part) => `${((100 * part) / median(alone)).toFixed(1)} %`;
+    const spread = percent(Math.max(...alone) - Math.min(...alone));
+    console.log(
+        `viewers cost ${percent(median(alone) - median(watched))} by medians; runs without them differ by ${spread}`,
+    );
+}
+
+/** Times of a page with an empty cache, in ms: its first paint, and until counts and charts are there. */
+async function paint(browser, url) {
+    const page = await browser.newPage();
+    await page.addInitScript(() => {
+        const isWhole = () => document.querySelector(".stat") && document.querySelector(".chart polyline");
+        const look = () => (isWhole() ? (globalThis.wholeAt = performance.now()) : requestAnimationFrame(look));
+        look();
+    });
+    await page.goto(url);
+    const times = () => [performance.getEntriesByName("first-contentful-paint")[0]?.startTime, globalThis.wholeAt];
+    for (let tries = 0; tries < 100; tries++) {
+        await sleep(500);
+        const found = await page.evaluate(times);
+        if (found.every(Boolean)) return page.close().then(() => found);
+    }
+    throw new Error(`the overview at ${url} is never whole`);
+}
+
+async function firstPaint() {
+    await bench("--mode", "enqueue", "--queue", "backlog", "--preload", jobs, "--rate", 1, "--seconds", 1);
+    const { ready } = await (await fetch(`${urls[0]}/api/v1/queues/backlog`)).json();
+    const times = await inBrowser(async (browser) => {
+        const all = [];
+        for (const url of [...urls, ...urls]) all.push(await paint(browser, url));
+        return all;
+    });
+    for (const [index, what] of ["first paint", "counts and charts"].entries()) {
+        const ms = times.map((each) => each[index]);
+        console.log(
+            `${what} with ${ready} ready jobs: median ${median(ms).toFixed(0)} ms, worst ${Math.max(...ms).toFixed(0)} ms`,
+        );
+    }
+}
+
+const folder = mkdtempSync(join(process.env.BRAVO_BENCH_DIR ?? tmpdir(), "bravo-dashboard-"));
+const line = ["dev", "--nodes", "3", "--port", port, "--data-dir", join(folder, "data")];
+const nodes = spawn(program("bravod"), line, {
+    stdio: ["ignore", "ignore", "inherit"],
+    env: { RUST_LOG: "error", ...process.env },
+});
+const ended = once(nodes, "close");
+try {
+    const isReady = async (url) => (await fetch(`${url}/ready`).catch(() => undefined))?.ok;
+    while (!(await Promise.all(urls.map(isReady))).every(Boolean)) {
+        if (nodes.exitCode !== null) throw new Error("the nodes did not start");
+        await sleep(200);
+    }
+    if (Number(rounds) > 0) await throughput();
+    if (Number(jobs) > 0) await firstPaint();
+} finally {
+    nodes.kill("SIGKILL");
+    await ended;
+    rmSync(folder, { recursive: true, force: true });
+}
