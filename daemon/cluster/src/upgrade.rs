@@ -35,6 +35,7 @@ const RAISED_WITHIN: Duration = Duration::from_secs(10);
 pub struct Upgrade {
     cluster: Arc<Cluster>,
     folder: Arc<Folder>,
+    began: Instant,
 }
 
 /// What this node's folder may hold.
@@ -106,7 +107,8 @@ impl Standing {
 impl Upgrade {
     /// Of a node whose folder at `path` is or will be of this identity.
     pub(crate) fn new(cluster: &Arc<Cluster>, path: PathBuf, identity: Identity) -> Result<Arc<Self>, IdentityError> {
-        let this = Arc::new(Self { cluster: cluster.clone(), folder: Arc::new(Folder::new(path, identity)?) });
+        let folder = Arc::new(Folder::new(path, identity)?);
+        let this = Arc::new(Self { cluster: cluster.clone(), folder, began: Instant::now() });
         cluster.answer(&this, async |this: Arc<Self>, _, GetBuild| Ok(this.build()));
         cluster.answer(&this, async |this: Arc<Self>, _, LiftFolder { rules }| {
             Ok(this.folder.clone().lift(rules).await?)
@@ -117,6 +119,16 @@ impl Upgrade {
     /// What this node's program knows, and what its folder may hold.
     pub fn build(&self) -> Build {
         self.folder.build()
+    }
+
+    /// Waits while the cluster may be so new that it has yet to go by the rules of its folders; for half the time up to a
+    /// deadline at most.
+    pub async fn until_settled(&self, deadline: Instant) {
+        let now = Instant::now();
+        let until = (self.began + RAISED_WITHIN).min(now + deadline.saturating_duration_since(now) / 2);
+        while Instant::now() < until && self.cluster.rules() < self.folder.rules.load(Ordering::Acquire) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 
     /// How far the cluster is on its way to the newest rules.

@@ -7,7 +7,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::access::{ask_with, key};
-use crate::harness::{call_at, get, nodes, post};
+use crate::harness::{call_at, get, nodes, own_node, post};
 
 fn escaped(text: &str) -> String {
     text.bytes().map(|byte| format!("%{byte:02X}")).collect()
@@ -185,4 +185,13 @@ async fn a_key_of_one_project_finds_and_changes_its_own_alone() {
     let body = json!({"action": "cancel", "kind": "jobs", "filter": filter}).to_string();
     assert_eq!(done(ask_with(&key, Method::POST, "/api/v1/bulk", &[], body).await.json()).await, (1, 1));
     assert_eq!(found("jobs", "project = bulk-theirs", "").await[0]["state"], "ready");
+}
+
+#[tokio::test]
+async fn the_first_job_of_a_new_cluster_is_in_the_index() {
+    let (node, _) = own_node(|_| {}).await;
+    let job = json!({"queue": "first", "metadata": {"attributes": {"a": 1}}}).to_string();
+    call_at(node, Method::POST, "/api/v1/jobs", &[], job).await.ok();
+    let path = "/api/v1/jobs?consistency=linearizable&filter=attributes.a%3D1";
+    assert_eq!(call_at(node, Method::GET, path, &[], "").await.ok()["jobs"].as_array().unwrap().len(), 1);
 }

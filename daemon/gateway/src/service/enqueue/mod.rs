@@ -42,6 +42,10 @@ pub(crate) async fn enqueue(
 ) -> Result<proto::EnqueueResponse, Refusal> {
     check(app, call, &jobs)?;
     call.trace(jobs.iter_mut().map(|job| &mut job.metadata));
+    if jobs.iter().any(|job| !job.metadata.is_empty()) {
+        // The rules that a cluster begins with would take the jobs, and leave their attributes out of the index.
+        app.upgrade.until_settled(call.deadline).await;
+    }
     match Keyed::of(app, call, &jobs, digest) {
         None => {
             let permit = match Permit::get(app, &jobs) {
