@@ -8,7 +8,6 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { UpgradeAnswer } from "../../src/api/schema";
 
 const PATIENCE_MS = 120_000;
 const program = (name: string) => join(process.env.BRAVO_BIN ?? "", name);
@@ -64,11 +63,7 @@ export class Nodes {
             await stop();
             throw new Error(`the nodes did not get ready:\n${log}`);
         }
-        const nodes = new Nodes(urls[0] ?? "", key, stop);
-        // A new cluster is ready a moment before it goes by the newest rules, and indexes no attributes until then.
-        const isOld = ({ rules, newest }: UpgradeAnswer) => rules < newest;
-        while (isOld(await nodes.call("GET", "/cluster/upgrade")) && Date.now() < until) await sleep(100);
-        return nodes;
+        return new Nodes(urls[0] ?? "", key, stop);
     }
 
     /** The answer's text. A call that meets a change of leaders is repeated. */
