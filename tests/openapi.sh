@@ -34,7 +34,7 @@ cd "$work"
     --phases examples,coverage,fuzzing --max-examples "${BRAVO_OPENAPI_EXAMPLES:-5}" \
     --seed 1 --generation-deterministic --continue-on-failure --warnings off --no-color \
     --request-timeout 10 --header "X-Timeout-Ms: 5000" \
-    --exclude-path /api/v1/events --exclude-path "/api/v1/workflows/{id}/events" \
+    --exclude-path /api/v1/events --exclude-path /api/v1/changes --exclude-path "/api/v1/workflows/{id}/events" \
     --exclude-path /api/v1/cluster/members --exclude-path "/api/v1/cluster/members/{id}"
 if ! curl --silent --fail --output /dev/null "$url/ready"; then
     echo "the node is not ready after the calls:" >&2

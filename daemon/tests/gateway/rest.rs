@@ -447,8 +447,12 @@ async fn operators_are_answered() {
 #[tokio::test]
 async fn everything_documented_is_there() {
     let page = get("/api/openapi.json").await.ok();
-    // A stream without an end has a test of its own.
-    let paths = page["paths"].as_object().unwrap().iter().filter(|(path, _)| *path != "/api/v1/events");
+    // Streams without an end have tests of their own.
+    let paths = page["paths"]
+        .as_object()
+        .unwrap()
+        .iter()
+        .filter(|(path, _)| !["/api/v1/events", "/api/v1/changes"].contains(&path.as_str()));
     for (path, methods) in paths {
         for method in methods.as_object().unwrap().keys() {
             let id = if path.contains("/workflows/") { "w0-999999" } else { "j0-999999" };
