@@ -70,8 +70,8 @@ class Workflow:
     def options(self, *, key: str | None = None, metadata: Mapping[str, Any] | None = None) -> Workflow:
         """The same workflow with other options.
 
-        `key` stands in the journal of a run, in place of its name and a digest of the input. `metadata` is a JSON object
-        that is kept with the workflow; filters find it by the member `attributes`.
+        `key` stands in the journal of a run, in place of its name and a digest of the input. `metadata` is a JSON
+        object that is kept with the workflow; filters find it by the member `attributes`.
         """
         workflow = copy.copy(self)
         if key is not None:
