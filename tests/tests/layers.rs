@@ -75,7 +75,7 @@ const ALONE: [(&str, &str); 9] = [
 const ORDER: [(&str, &str); 4] = [
     (
         "api/src",
-        "time convert problem json keys schema codec certs backup errors_page
+        "time large problem codec convert json keys schema certs backup errors_page
          template workflow document",
     ),
     ("daemon/common/src", "ids time tasks config telemetry reload"),
