@@ -61,6 +61,7 @@ def broken(root: Path) -> list[str]:
 def _reasons(root: Path) -> list[str]:
     sources = [*(root / "model/src/view").rglob("*.rs"), root / "daemon/gateway/src/service/jobs.rs"]
     told = {reason for source in sources for reason in REASON.findall(source.read_text(encoding="utf-8"))}
+    told |= set(re.findall(r'On::.* => "(\w+)",', (root / "model/src/run/mod.rs").read_text(encoding="utf-8")))
     # Only for the gateway, which looks for the reason.
     told.discard("deliverable")
     table = (root / "docs/jobs.md").read_text(encoding="utf-8").partition("| reason |")[2]
