@@ -88,6 +88,10 @@ class _Comparison:
                 "application/octet-stream": {}
             }:
                 continue
+            was_one_text = kind == "text/event-stream" and content.get("schema") == {"type": "string"}
+            if was_one_text and kind in new.get("content", {}):
+                # Streams were described as one text, and are by their events now. What is sent is the same.
+                continue
             if kind not in new.get("content", {}):
                 yield f"{place}: {kind} is gone"
             else:

@@ -26,6 +26,7 @@ pub(super) fn finish(mut page: Value) -> Value {
             parameters(path, call);
             call.get_mut("requestBody").into_iter().for_each(bytes);
             call["responses"].as_object_mut().into_iter().flat_map(Map::values_mut).for_each(bytes);
+            call["responses"].as_object_mut().into_iter().flat_map(Map::values_mut).for_each(events);
             answers(path, method, call);
         }
     }
@@ -39,6 +40,15 @@ fn bytes(body: &mut Value) {
         && kinds.values().any(is_bytes)
     {
         *kinds = Map::from_iter([(OCTETS.to_owned(), json!({}))]);
+    }
+}
+
+/// Tools take the schema of server-sent events for that of each event, not of the whole text.
+fn events(answer: &mut Value) {
+    if let Some(stream) = answer.get_mut("content").and_then(|kinds| kinds.get_mut("text/event-stream")) {
+        let text = json!({ "type": "string" });
+        let fields = json!({ "id": text, "event": text, "data": text });
+        stream["schema"] = json!({ "type": "object", "properties": fields });
     }
 }
 
