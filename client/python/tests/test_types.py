@@ -1,9 +1,13 @@
 """Models, dataclasses and the like as arguments and results."""
 
 import datetime
+import decimal
+import enum
+import os
+import subprocess
 import sys
 import uuid
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 import pytest
 from pydantic import BaseModel
@@ -61,7 +65,7 @@ async def test_arguments_that_do_not_fit_their_type_are_a_clear_failure() -> Non
     assert job["state"] == "dead" and "UUID" in job["error"]
 
 
-def test_functions_of_plain_json_are_left_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_functions_of_plain_json_are_left_alone() -> None:
     def plain(a: int, b: "list[dict[str, float | None]]", *rest: str) -> "Unknown":  # type: ignore[name-defined]  # noqa: F821
         pass
 
@@ -72,5 +76,62 @@ def test_functions_of_plain_json_are_left_alone(monkeypatch: pytest.MonkeyPatch)
     day = datetime.date(2026, 1, 2)
     assert Types(made).plain([day, day], {"x": day}) == (["2026-01-02"] * 2, {"x": "2026-01-02"})
     assert Types(made).made(["2026-01-02"] * 2, {"x": "2026-01-02"}) == ([day, day], {"x": day})
+
+
+class Size(enum.Enum):
+    """Of a parcel."""
+
+    SMALL = "s"
+
+
+@dataclass(frozen=True)
+class Parcel:
+    """Has nothing of pydantic's."""
+
+    size: Size
+    id: uuid.UUID
+    price: decimal.Decimal
+    sent: datetime.datetime | None = None
+    inner: "list[Parcel]" = field(default_factory=list)
+    place: tuple[int, datetime.date] | str = "nowhere"
+    marks: dict[int, frozenset[str]] = field(default_factory=dict)
+
+
+NOON = datetime.datetime(2026, 1, 2, 12, tzinfo=datetime.timezone.utc)
+SMALL = Parcel(Size.SMALL, uuid.UUID(int=1), decimal.Decimal("1.50"))
+PARCEL = replace(SMALL, sent=NOON, inner=[SMALL], place=(3, NOON.date()), marks={7: frozenset("abcdefgh")})
+
+
+async def pack(parcel: Parcel) -> list[Parcel]:
+    assert parcel == PARCEL
+    return [parcel, *parcel.inner]
+
+
+async def test_dataclasses_need_no_pydantic(monkeypatch: pytest.MonkeyPatch) -> None:
+    expected = Types(pack).written([PARCEL]), Types(pack).canonical([PARCEL], {})
     monkeypatch.setitem(sys.modules, "pydantic", None)
-    assert Types(made).made(["2026-01-02"], {}) == (["2026-01-02"], {})
+    assert (Types(pack).written([PARCEL]), Types(pack).canonical([PARCEL], {})) == expected
+    app = App()
+    packed = app.task(pack)
+
+    @app.task
+    async def main(parcel: Parcel) -> list[Parcel]:
+        return await packed(parcel) + await packed.run(parcel)
+
+    async with app.test(replay=True):
+        assert await main.run(PARCEL) == [PARCEL, SMALL] * 2
+    (plain,), _ = Types(pack).plain([SMALL], {})
+    misfits: list[object] = [7, {}, plain | {"size": "xl"}, plain | {"price": "much"}, plain | {"sent": 1}]
+    for wrong in misfits:
+        with pytest.raises(ValueError):
+            Types(pack).made([wrong], {})
+
+
+def test_a_step_that_takes_a_set_has_the_same_key_in_each_process() -> None:
+    code = "from test_types import *; print(Types(pack).canonical([PARCEL], {}))"
+
+    def key(seed: str) -> bytes:
+        environment = os.environ | {"PYTHONHASHSEED": seed, "PYTHONPATH": os.pathsep.join(sys.path)}
+        return subprocess.check_output([sys.executable, "-c", code], env=environment)
+
+    assert key("1") == key("2")

@@ -1,7 +1,7 @@
 """Values as JSON, by the annotations of a function.
 
-With pydantic installed, parameters and results may be models, dataclasses, dates and the like. Without it, and for
-functions that take and return plain JSON, values are what JSON has.
+Parameters and results may be dataclasses, dates and the like. Where pydantic is installed it converts and checks them,
+and its models too. For functions that take and return plain JSON, values are what JSON has.
 """
 
 from __future__ import annotations
@@ -19,9 +19,12 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from ._adapter import Adapter
 from ._payload import text_of
 
 _MADE = (datetime.date, datetime.time, datetime.timedelta, decimal.Decimal, uuid.UUID, pathlib.PurePath, set, frozenset)
+# Sets of these stay as they are, since keys in journals rest on their order.
+_SAME_HASH = (int, float, bool, decimal.Decimal, uuid.UUID)
 _SORTED = json.JSONEncoder(sort_keys=True, ensure_ascii=False, separators=(",", ":"))
 
 
@@ -46,7 +49,9 @@ class Types:
 
     def canonical(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
         """The same text for the same arguments, by position or by name."""
-        args, kwargs = self.plain(args, kwargs)
+        args, kwargs = self._each(
+            args, kwargs, lambda adapter, one: _in_order(adapter.dump_python(one, mode="json"), one)
+        )
         if not kwargs and self._names is not None and len(args) == len(self._names):
             arguments = dict(zip(self._names, args, strict=True))
         else:
@@ -86,7 +91,7 @@ class Types:
             if made:
                 from pydantic import TypeAdapter
         except ImportError:
-            return {}
+            return {name: Adapter(hint) for name, hint in made.items()}
         return {name: TypeAdapter(hint) for name, hint in made.items()}
 
     def _each(
@@ -108,6 +113,19 @@ class Types:
             [changed(name, value) for name, value in zip(names, args, strict=False)],
             {name: changed(name if name in self.signature.parameters else more, kwargs[name]) for name in kwargs},
         )
+
+
+def _in_order(plain: Any, value: Any) -> Any:
+    """What JSON has of a value, with its sets sorted where their order differs from one process to the next."""
+    if isinstance(value, set | frozenset) and isinstance(plain, list):
+        return plain if all(type(one) in _SAME_HASH for one in value) else sorted(plain, key=_SORTED.encode)
+    if isinstance(value, list | tuple) and isinstance(plain, list) and len(plain) == len(value):
+        return [_in_order(*pair) for pair in zip(plain, value, strict=True)]
+    if not isinstance(plain, dict):
+        return plain
+    if isinstance(value, Mapping) and len(plain) == len(value):
+        return {name: _in_order(one, made) for (name, one), made in zip(plain.items(), value.values(), strict=True)}
+    return {name: _in_order(one, getattr(value, str(name), None)) for name, one in plain.items()}
 
 
 def _is_made(hint: Any) -> bool:
