@@ -41,11 +41,11 @@ export function checked(
 }
 
 /** The schema as JSON Schema, for those who answer a question. A library that cannot write one gives none. */
-export function jsonSchema(schema: object | undefined): unknown {
+export function jsonSchema(schema: object | undefined, libraryOptions: object = {}): unknown {
     if (schema === undefined || !("~standard" in schema)) return schema;
     const { jsonSchema: writer } = schema["~standard"] as { jsonSchema?: { input: (options: object) => unknown } };
     try {
-        return writer?.input({ target: "draft-2020-12" });
+        return writer?.input({ target: "draft-2020-12", libraryOptions });
     } catch {
         return undefined;
     }

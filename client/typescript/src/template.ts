@@ -4,6 +4,9 @@ import type { Cluster, Template } from "./cluster.js";
 import type { Definition } from "./definition.js";
 import { jsonSchema } from "./schema.js";
 
+/** Has zod allow any value where JSON Schema has no such type, as for dates. The worker checks those. */
+const LENIENT = { unrepresentable: "any" };
+
 /** What others are told of a task. */
 export interface About {
     /** What it is for. */
@@ -17,7 +20,7 @@ export async function register(
     cluster: Cluster,
     { name, queue, input }: Definition,
     attempts: number | undefined,
-    { description = "", parameters = jsonSchema(input) as object | undefined }: About,
+    { description = "", parameters = jsonSchema(input, LENIENT) as object | undefined }: About,
 ): Promise<void> {
     if (queue !== name) throw new TypeError(`a template starts no task whose queue has another name: ${name}`);
     if (parameters === undefined || !("type" in parameters) || parameters.type !== "object") {

@@ -159,6 +159,20 @@ test("a task is started as a template by those who know its name alone", async (
     await working;
 });
 
+test("a task is registered although JSON Schema has no type for some of its input", async () => {
+    const parameters = { type: "object", properties: { due: {} } };
+    // As zod writes an object with a date.
+    const write = ({ libraryOptions }: { libraryOptions?: { unrepresentable?: string } }): object => {
+        if (libraryOptions?.unrepresentable !== "any") throw new Error("a date has no JSON Schema");
+        return parameters;
+    };
+    const standard = { version: 1 as const, vendor: "zod", validate: (value: unknown) => ({ value }) };
+    const input = { "~standard": { ...standard, jsonSchema: { input: write } } };
+    await new App().task("dated", () => null, { input }).register();
+    const template = await (await fetch(`${node.url}/api/v1/templates/dated`)).text();
+    assert.match(template, /"due":\s*\{\}/);
+});
+
 test("a refusal has the server's code and words", async () => {
     await assert.rejects(greet.options({ priority: 12 }).start("a"), (error: BravoError) => {
         return error instanceof BravoError && error.code === "invalid_argument" && error.detail.includes("priority");
