@@ -15,6 +15,8 @@ import { fileURLToPath } from "node:url";
 import type { App, WorkOptions } from "../src/index.js";
 
 const BIN = resolve(process.env.BRAVO_BIN ?? "../../target/debug");
+/** How long a node may take to get ready on a busy machine. */
+const START_MS = 240_000;
 
 /** A node, as a process. */
 export interface Node {
@@ -63,20 +65,21 @@ export async function three(folder: string): Promise<Node[]> {
 
 async function ready(port: number, cwd: string, args: string[]): Promise<Node> {
     const env = { ...process.env, RUST_LOG: "error" };
-    const node = {
-        url: `http://127.0.0.1:${port}`,
-        process: spawn(`${BIN}/bravod`, args, { cwd, env, stdio: "ignore" }),
-    };
-    while (
-        !(await fetch(`${node.url}/ready`).then(
-            (answer) => answer.ok,
-            () => false,
-        ))
-    ) {
-        if (node.process.exitCode !== null) throw new Error(`bravod ended with ${node.process.exitCode}`);
+    const child = spawn(`${BIN}/bravod`, args, { cwd, env, stdio: "ignore" });
+    const url = `http://127.0.0.1:${port}`;
+    const until = Date.now() + START_MS;
+    for (;;) {
+        // Without a limit, the first `fetch` of Node 20 never settles if its connection is closed at once.
+        const answer = await fetch(`${url}/ready`, { signal: AbortSignal.timeout(5_000) }).catch(() => undefined);
+        if (answer?.ok === true) return { url, process: child };
+        const end = child.exitCode ?? child.signalCode;
+        if (end !== null) throw new Error(`bravod ended with ${end}`);
+        if (Date.now() > until) {
+            child.kill("SIGKILL");
+            throw new Error(`bravod does not get ready: ${(await answer?.text()) ?? "no answer"}`);
+        }
         await sleep(50);
     }
-    return node;
 }
 
 /** Ends a process with a signal, and waits until it has ended. */

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { App, type RunFailed } from "../src/index.js";
-import { dev, ended, folder, worker } from "./cluster.js";
+import { App, type Run, type RunFailed } from "../src/index.js";
+import { dev, ended, folder, worker, working } from "./cluster.js";
 import { serve } from "./server.js";
 
 const node = await dev();
@@ -25,6 +25,22 @@ describe("a worker", { concurrency: true }, () => {
         await assert.rejects(run.result(), (error: RunFailed) => error.code === "cancelled");
         await said("stopped");
         await ended(child, "SIGTERM");
+    });
+
+    test("it stops at whatever moment its signal is aborted, and leaves its runs to the next one", async () => {
+        const app = new App();
+        const inner = app.task("inner", (number: number) => number);
+        const outer = app.task("outer", async (number: number) => await inner.run(number));
+        const pausesMs = [0, 1, 2, 5, 10, 20, 40, 60, 80, 120, 160];
+        const runs: Run<number>[] = [];
+        await app.work({ signal: AbortSignal.abort() });
+        for (const ms of pausesMs) {
+            runs.push(await outer.start(ms));
+            await working(app, () => sleep(ms));
+        }
+        await working(app, async () => {
+            assert.deepEqual(await Promise.all(runs.map((run) => run.result())), pausesMs);
+        });
     });
 
     test("the run of a killed worker is another one's", async () => {
