@@ -1,5 +1,5 @@
 //! Prints late jobs and cost beside the rule of Kubernetes, as means of the seeds 1 to `SEEDS`: `table SEEDS work`,
-//! `table SEEDS judged` or `table SEEDS TRACE.csv...`.
+//! `table SEEDS judged` or `table SEEDS TRACE.csv...`. The last column is the cost of the dearest seed.
 
 use std::{env, error::Error, fs, path::Path};
 
@@ -21,7 +21,8 @@ fn row(name: &str, seeds: u64, trace: impl Fn(u64) -> Trace) -> Result<Row, Box<
         rows.push([late[0], late[1], late[2], report.cost_ratio().ln()]);
     }
     let [theirs, best, ours, cost] = mean(&rows);
-    println!("| {name} | {theirs:.2} | {best:.2} | {ours:.2} | {:.3} |", cost.exp());
+    let dearest = rows.iter().map(|row| row[3].exp()).fold(0.0, f64::max);
+    println!("| {name} | {theirs:.2} | {best:.2} | {ours:.2} | {:.3} | {dearest:.3} |", cost.exp());
     Ok([theirs, best, ours, cost])
 }
 

@@ -78,6 +78,8 @@ pub(crate) struct Question<'a> {
     pub(crate) known: (f64, f64),
     pub(crate) min: u32,
     pub(crate) max: u32,
+    /// What the pool is cut to even if more agents seem to pay, but not below [`Plan::floor`].
+    pub(crate) most: Option<u32>,
 }
 
 /// The answer with the numbers that it rests on.
@@ -90,6 +92,8 @@ pub(crate) struct Plan {
     pub(crate) late_with_less: Option<f64>,
     /// The smallest pool that keeps the objective at the median load.
     pub(crate) floor: u32,
+    /// Whether it was cut to [`Question::most`].
+    pub(crate) is_capped: bool,
 }
 
 /// The planner: it keeps the table of late shares for queues that are empty, which is most of its work.
@@ -168,7 +172,11 @@ impl Planner {
                 (agents, late, least) = (want, share, cost);
             }
         }
+        let cap = ask.most.map(|most| most.max(floor)).filter(|most| *most < agents);
+        if let Some(most) = cap {
+            (agents, late) = (most, self.loss(&grid, most, ask).1);
+        }
         let late_with_less = (agents > ask.min).then(|| self.loss(&grid, agents - 1, ask).1);
-        Plan { agents, late, late_with_less, floor }
+        Plan { agents, late, late_with_less, floor, is_capped: cap.is_some() }
     }
 }

@@ -68,6 +68,11 @@ impl Shadow {
         self.ready -= less.max(0.0);
     }
 
+    /// The agents that the rule would have now, ready or starting.
+    pub(crate) fn agents(&self) -> u32 {
+        (self.ready + self.booting.iter().map(|(_, agents)| agents).sum::<f64>()) as u32
+    }
+
     /// Our cost relative to that of the rule, lately; 1 while there is too little to tell.
     pub(crate) fn cost_ratio(&self) -> f64 {
         let weight = self.theirs / (self.theirs + UNSURE);

@@ -1,6 +1,6 @@
 //! Loads with bursts and rises, and how they are met.
 
-use bravo_scaling::sim::{Backtest, FAMILIES, Making, Report, Trace, backtest};
+use bravo_scaling::sim::{Backtest, FAMILIES, Making, Report, Trace, World, backtest, simulate};
 use bravo_scaling::{Controller, Observation, Settings};
 
 /// The first day of a load to work with.
@@ -57,4 +57,37 @@ fn half_a_minute_of_a_burst_is_believed_as_far_as_the_bursts_before_went_on() {
     };
     let (short, long) = (expected(2), expected(30));
     assert!(short < 6.0 && long > 12.0, "the base is work for 4 agents, a burst for 16: {short} {long}");
+}
+
+#[test]
+fn the_first_hour_of_a_pool_seldom_costs_a_tenth_more_than_with_the_plain_rule() {
+    let mut reports = Vec::new();
+    for family in FAMILIES {
+        for (seed, hour) in (0..).zip(family.trace(1).counts.chunks(240).step_by(4)) {
+            let trace = Trace { bin_s: 15.0, counts: hour.to_vec(), services: vec![None; hour.len()] };
+            let ask = Backtest { making: Making { seed, ..Making::default() }, ..Backtest::default() };
+            reports.push(backtest(&trace, &ask).unwrap());
+        }
+    }
+    let dear = reports.iter().filter(|report| report.cost_ratio() > 1.1).count();
+    let late = |of: fn(&Report) -> usize| reports.iter().map(of).sum::<usize>();
+    let (ours, theirs) = (late(|report| report.ours.late), late(|report| report.reactive.late));
+    assert!(dear * 15 <= reports.len() && ours * 2 < theirs, "{dear} of {} hours; {ours} {theirs}", reports.len());
+}
+
+#[test]
+fn agents_wait_for_rare_bursts_only_once_the_forecast_is_two_hours_old() {
+    let minutes = |minute: u32| if minute.is_multiple_of(15) { 60.0 } else { 6.0 };
+    let trace = Trace { bin_s: 60.0, counts: (0..180).map(minutes).collect(), services: vec![None; 180] };
+    let jobs = trace.jobs(&Making { peak: 0.0, ..Making::default() }).unwrap();
+    let world = World { boot_s: 60.0, late_s: 30.0, tick_s: 15.0, min: 2, max: 20 };
+    let (mut controller, mut capped) = (Controller::new(Settings::default()), Vec::new());
+    simulate(&jobs, &world, 0.0, |seen, _| {
+        let advice = controller.tick(seen);
+        if advice.why.contains("the forecast is too new to start agents for rare bursts") {
+            capped.push(seen.t);
+        }
+        advice.replicas
+    });
+    assert!(!capped.is_empty() && capped.iter().all(|t| *t < 7200.0), "{capped:?}");
 }

@@ -85,8 +85,15 @@ fn a_sentence_says_which_bound_decided() {
     }
     let single = told(Settings { min: 1, max: 1, start_delay_p95_ms: 100, ..Settings::default() }, 1.0);
     assert!(single.starts_with("1 agent: ") && single.contains("later than 100 ms"), "{single}");
-    let idle = told(Settings::default(), 0.0);
-    assert!(idle == "2 agents: none is busy and no job waits; no jobs have arrived lately", "{idle}");
+}
+
+#[test]
+fn a_pool_that_never_had_a_job_says_so_and_tells_no_guesses() {
+    let (mut controller, _) = steady(Settings::default(), 8, 0.0);
+    for tick in 8..400 {
+        let why = controller.tick(&seen(tick, 0, 2)).why;
+        assert_eq!(why, "2 agents: none is busy and no job waits; no jobs have arrived lately", "look {tick}");
+    }
 }
 
 #[test]

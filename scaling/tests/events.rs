@@ -128,6 +128,7 @@ fn an_event_wakes_an_empty_pool_and_keeps_to_the_limits_of_the_policy() {
     let (woken, whys) = run(&mut empty, &jobs(120, |_| 0.0));
     assert_eq!([200, 236, 319, 400].map(|tick| woken.wishes[tick]), [0, 1, 1, 0]);
     assert!(whys[236].starts_with("1 agent: an announced event begins"), "{}", whys[236]);
+    assert!(whys[236].ends_with("but none are usual: raise the policy's min to have agents ready"), "{}", whys[236]);
     assert_eq!(empty.outcomes()[0].factor(), None);
     for policy in [Policy::Predictive, Policy::Reactive] {
         let slow = Settings { policy, behaviour: Some(Behaviour::KUBERNETES), ..Settings::default() };

@@ -3,6 +3,7 @@
 use super::Controller;
 use crate::Observation;
 use crate::advice::Recommendation;
+use crate::erlang::{Variability, smallest_pool};
 use crate::forecast::{Chance, WINDOW};
 use crate::plan::{Job, Plan, Question};
 use crate::words::{agents, at_work, span, time, waiting};
@@ -15,6 +16,9 @@ const DEAR_STEEPNESS: f64 = 8.0;
 const PRICE_SHARE_MIN: f64 = 0.25;
 /// Arrivals a tick below which a pool is called idle.
 const IDLE: f64 = 0.01;
+const NO_JOBS: &str = "no jobs have arrived lately";
+/// Ticks for which a forecast is young: two hours of 15 s.
+const YOUNG_TICKS: usize = 480;
 
 impl Controller {
     /// The price of a late job: lower where ours already costs more than the plain rule would, higher where it
@@ -28,6 +32,18 @@ impl Controller {
             * (1.0 + spared * CHEAP_STEEPNESS)
     }
 
+    /// The most agents that a young forecast may ask for. Its upper quantile is checked against what comes; the rare loads
+    /// beyond are mostly what was believed before anything was seen, and the plan would fill the pool for them. So it gets
+    /// what that quantile, the `known` load and the backlog need, or what the plain rule would have.
+    fn most_while_young(&self, seen: &Observation, job: Job, known: f64) -> Option<u32> {
+        (self.state.history.ticks().len() < YOUNG_TICKS).then(|| {
+            let ((min, max), late_s) = (self.bounds(), self.settings.late_s());
+            let load = self.p90s.0.max(known) + f64::from(seen.queue) * job.service_s / late_s;
+            let of = Variability { arrivals: 1.0, service: job.scv };
+            smallest_pool(load, job.service_s, of, late_s, 0.05, min, max).max(self.state.shadow.agents())
+        })
+    }
+
     pub(super) fn plan(&mut self, seen: &Observation, chances: &[Chance]) -> Plan {
         let (min, max) = self.bounds();
         let (tick_s, boot_s) = (self.settings.tick_s, self.state.boot.mean_s());
@@ -38,6 +54,7 @@ impl Controller {
         let agents: Vec<u32> = (0..self.lead()).map(serving).collect();
         let window_s = WINDOW as f64 * tick_s;
         let known = |from: f64, to: f64| seen.due_between(from, to) * job.service_s / (to - from);
+        let known = (known(0.0, boot_s.max(tick_s)), known(boot_s, boot_s + window_s));
         self.planner.plan(&Question {
             chances,
             window_s,
@@ -48,9 +65,10 @@ impl Controller {
             tick_s,
             late_s: self.settings.late_s(),
             price: self.price(),
-            known: (known(0.0, boot_s.max(tick_s)), known(boot_s, boot_s + window_s)),
+            known,
             min,
             max,
+            most: self.most_while_young(seen, job, known.0.max(known.1)),
         })
     }
 
@@ -60,7 +78,7 @@ impl Controller {
         let why = if left_s > 0.0 {
             format!("the pool follows the current load until the forecast begins, in {}", span(left_s))
         } else if self.model.level() < IDLE {
-            "no jobs have arrived lately".to_owned()
+            NO_JOBS.to_owned()
         } else {
             "the pool follows the current load, since the forecast has been too far off lately".to_owned()
         };
@@ -68,13 +86,18 @@ impl Controller {
     }
 
     pub(super) fn reason(&self, seen: &Observation, plan: &Plan, advice: &Recommendation) -> String {
+        // Before any job the numbers would be guesses.
+        if plan.agents == self.bounds().0 && seen.due.is_empty() && self.state.history.ticks().all(|jobs| jobs <= 0.0) {
+            return format!("{}: {}; {NO_JOBS}", agents(plan.agents), at_work(seen));
+        }
         let less = match plan.late_with_less {
             Some(late) => format!("with one agent less {:.1} %", late * 100.0),
             None if self.settings.min == 0 => "without any agent all".to_owned(),
             None => "and the policy allows no fewer agents".to_owned(),
         };
+        let young = if plan.is_capped { "; the forecast is too new to start agents for rare bursts" } else { "" };
         format!(
-            "{}: work for {:.1} to {:.1} agents is expected in {}, a job takes {}, and {}; {:.1} % would start later than {}, {less}",
+            "{}: work for {:.1} to {:.1} agents is expected in {}, a job takes {}, and {}; {:.1} % would start later than {}, {less}{young}",
             agents(plan.agents),
             advice.p50,
             advice.p90.max(advice.p50),

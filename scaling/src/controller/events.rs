@@ -70,10 +70,11 @@ impl Controller {
         let others = if on.len() > 1 { format!(" together with {} more", on.len() - 1) } else { String::new() };
         let factor = on.iter().fold(1.0, |sum, event| sum + event.factor - 1.0);
         let factor = (factor * 100.0).round() / 100.0;
-        let why = format!(
-            "{name} {when} and{others} is to bring {factor} times the usual jobs, work for {:.1} agents",
-            promise.p50
-        );
-        Some((agents, why))
+        let work = if promise.p50 > 0.0 {
+            format!("work for {:.1} agents", promise.p50)
+        } else {
+            "but none are usual: raise the policy's min to have agents ready".to_owned()
+        };
+        Some((agents, format!("{name} {when} and{others} is to bring {factor} times the usual jobs, {work}")))
     }
 }

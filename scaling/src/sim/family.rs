@@ -31,21 +31,23 @@ enum Surge {
 pub struct Family {
     /// Its name, which is fit for a file.
     pub name: &'static str,
-    surges: &'static [Surge],
-    /// Whether surges begin on a rhythm. Their size and length are random anyway.
-    is_clocked: bool,
+    /// Surges that begin at random times.
+    random: &'static [Surge],
+    /// Surges that begin on a rhythm. Their size and length are random anyway.
+    clocked: &'static [Surge],
 }
 
 /// All families.
-pub const FAMILIES: [Family; 8] = [
-    Family { name: "small-bursts", surges: &[Surge::Small], is_clocked: false },
-    Family { name: "large-bursts", surges: &[Surge::Large], is_clocked: false },
-    Family { name: "rises", surges: &[Surge::Rise], is_clocked: false },
-    Family { name: "both", surges: &[Surge::Large, Surge::Rise], is_clocked: false },
-    Family { name: "small-bursts-rhythm", surges: &[Surge::Small], is_clocked: true },
-    Family { name: "large-bursts-rhythm", surges: &[Surge::Large], is_clocked: true },
-    Family { name: "rises-rhythm", surges: &[Surge::Rise], is_clocked: true },
-    Family { name: "both-rhythm", surges: &[Surge::Large, Surge::Rise], is_clocked: true },
+pub const FAMILIES: [Family; 9] = [
+    Family { name: "small-bursts", random: &[Surge::Small], clocked: &[] },
+    Family { name: "large-bursts", random: &[Surge::Large], clocked: &[] },
+    Family { name: "rises", random: &[Surge::Rise], clocked: &[] },
+    Family { name: "both", random: &[Surge::Large, Surge::Rise], clocked: &[] },
+    Family { name: "small-bursts-rhythm", random: &[], clocked: &[Surge::Small] },
+    Family { name: "large-bursts-rhythm", random: &[], clocked: &[Surge::Large] },
+    Family { name: "rises-rhythm", random: &[], clocked: &[Surge::Rise] },
+    Family { name: "both-rhythm", random: &[], clocked: &[Surge::Large, Surge::Rise] },
+    Family { name: "mixed", random: &[Surge::Large], clocked: &[Surge::Rise] },
 ];
 
 struct Draws {
@@ -130,8 +132,10 @@ impl Family {
         let (wave, phase) = (draws.between(0.0, 0.5), draws.even());
         let base = |bin: usize| 1.0 + wave * (TAU * (bin as f64 * BIN_S / DAY_S + phase)).sin();
         let mut rates: Vec<f64> = (0..(DAYS * DAY_S / BIN_S) as usize).map(base).collect();
-        for surge in self.surges {
-            surge.add(&mut rates, self.is_clocked, &mut draws);
+        for (surges, is_clocked) in [(self.random, false), (self.clocked, true)] {
+            for surge in surges {
+                surge.add(&mut rates, is_clocked, &mut draws);
+            }
         }
         let mut trace = Trace { bin_s: BIN_S, services: vec![None; rates.len()], counts: rates };
         // Counts are drawn at their final size, since scaling them afterwards would change their noise.

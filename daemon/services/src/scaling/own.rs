@@ -130,7 +130,7 @@ impl Size {
         let name = Name::parse("agent_type", OWN).ok().filter(|_| self.nodes > 0)?;
         let recommended = required(self.cpu, self.memory);
         let why = format!(
-            "{recommended} nodes: {:.2} processors' worth and {:.2} memories' worth of machines like these are used, at {:.0} % and {:.0} % of which a node is full; fewer than {NODES_MIN} outlive no failure",
+            "{recommended} nodes: the cluster uses the processors of {:.2} nodes and the memory of {:.2}; a node counts as full at {:.0} % of its processors or {:.0} % of its memory, and it takes {NODES_MIN} to survive a failure",
             self.cpu,
             self.memory,
             CPU_AIM * 100.0,
