@@ -101,9 +101,15 @@ impl Client {
             lease_ms: lease.map(millis),
             ..Default::default()
         };
-        let patient = self.with_deadline(self.deadline() + wait);
+        Ok(self.lease_with(request).await?.jobs)
+    }
+
+    /// Leases with all that the call can say, such as a minimum: it then waits up to `wait_ms` for `min` jobs or `min_bytes` of
+    /// payloads, and returns what there is by then.
+    pub async fn lease_with(&self, request: proto::LeaseRequest) -> Result<proto::LeaseResponse, Error> {
+        let patient = self.with_deadline(self.deadline() + Duration::from_millis(request.wait_ms));
         let send = |link: crate::net::Link, request| async move { link.jobs().lease(request).await };
-        Ok(patient.call(request, Repeat::Unsent, send).await?.jobs)
+        patient.call(request, Repeat::Unsent, send).await
     }
 
     /// Ends leases with success; one result per item, in order.

@@ -23,6 +23,8 @@ pub const ENQUEUE_JOBS_MAX: usize = 1_000;
 pub const ENQUEUE_BYTES_MAX: usize = 8 << 20;
 /// Jobs of one lease call.
 pub const LEASE_JOBS_MAX: u32 = 1_000;
+/// Bytes of payloads that a lease call may wait for.
+pub const LEASE_MIN_BYTES_MAX: u32 = 1 << 20;
 /// Items of one ack, nack or extend call.
 pub const ACK_ITEMS_MAX: usize = 1_000;
 /// Highest priority; 0 is the lowest.
@@ -288,6 +290,7 @@ pub const AUDIT_APPEND_MAX: usize = 1_000;
 
 const _: () = assert!(PAYLOAD_BYTES_MAX <= ENQUEUE_BYTES_MAX);
 const _: () = assert!(LEASE_MS_MIN < LEASE_MS_MAX);
+const _: () = assert!(LEASE_MIN_BYTES_MAX as usize + PAYLOAD_BYTES_MAX <= LEASE_BYTES_MAX as usize);
 const _: () =
     assert!(JOURNAL_ENTRY_BYTES_MAX <= JOURNAL_LEASED_BYTES && JOURNAL_LEASED_BYTES <= LEASE_BYTES_MAX as usize);
 const _: () = assert!(PRIORITY_DEFAULT <= PRIORITY_MAX);

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bravo_model::reply::{self, LeasedJob};
+use bravo_model::view::Minimum;
 use bravo_model::{JobId, Name, Payload, command, webhook};
 
 use super::{At, Trust, invalid, jobs};
@@ -26,8 +27,10 @@ pub struct LeaseCall {
     pub acks: Vec<Item<command::Ack>>,
     /// For the partition.
     pub lease: command::Lease,
-    /// How long to wait for the first job.
+    /// How long to wait for the first job, or for the minimum.
     pub wait_ms: u64,
+    /// What it waits for, if that is more than the first job.
+    pub minimum: Option<Minimum>,
     /// The type that scaling counts the worker under.
     pub agent_type: Option<Name>,
     /// Jobs that it works on at once, if it says so.
@@ -85,8 +88,7 @@ pub fn lease(request: proto::LeaseRequest) -> Result<LeaseCall, Refusal> {
 
 pub(crate) fn lease_of(request: proto::LeaseRequest, trust: Trust) -> Result<LeaseCall, Refusal> {
     let at = At::Root;
-    let max = request.max.unwrap_or(1);
-    at.within("max", max.into(), 1, limits::LEASE_JOBS_MAX.into())?;
+    let (max, minimum) = amounts(&request)?;
     let worker = if request.worker_id.is_empty() { ANONYMOUS } else { &request.worker_id };
     Ok(LeaseCall {
         acks: acks_of(request.acks, trust)?,
@@ -103,10 +105,27 @@ pub(crate) fn lease_of(request: proto::LeaseRequest, trust: Trust) -> Result<Lea
             held_max: 0,
         },
         wait_ms: at.within("wait_ms", request.wait_ms, 0, WAIT_MS_MAX)?,
+        minimum,
         agent_type: agent_type(at, &request.agent_type)?,
         capacity: capacity(at, request.capacity)?,
         weight: weight(at, request.weight)?,
     })
+}
+
+/// The most jobs that a call takes, and the least that it waits for.
+fn amounts(request: &proto::LeaseRequest) -> Result<(u32, Option<Minimum>), Refusal> {
+    let (at, most) = (At::Root, request.max.unwrap_or(limits::LEASE_JOBS_MAX));
+    at.within("max", most.into(), 1, limits::LEASE_JOBS_MAX.into())?;
+    if let Some(min) = request.min {
+        at.within("min", min.into(), 1, most.into())?;
+    }
+    let Some(bytes) = request.min_bytes else {
+        let jobs = request.min.unwrap_or(1);
+        return Ok((request.max.unwrap_or(jobs), (jobs > 1).then_some(Minimum { jobs, payload_bytes: None })));
+    };
+    at.within("min_bytes", bytes.into(), 1, limits::LEASE_MIN_BYTES_MAX.into())?;
+    let jobs = request.min.unwrap_or(most);
+    Ok((most, (jobs > 1).then_some(Minimum { jobs, payload_bytes: Some(bytes) })))
 }
 
 /// A queue that callers are given jobs of.

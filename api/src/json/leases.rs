@@ -19,10 +19,18 @@ use crate::{Refusal, Timestamp, proto};
 pub struct LeaseBody {
     /// Who will hold them; `anonymous` if absent.
     pub worker_id: Option<String>,
-    /// 1 to 1,000; 1 if absent.
+    /// 1 to 1,000. If absent: 1,000 with `min_bytes`, else `min`, else 1.
     #[schema(minimum = 1, maximum = 1000)]
     pub max: Option<u64>,
-    /// How long to wait for the first job; 0 if absent.
+    /// Wait until so many jobs can be leased, 1 to `max`. When the wait ends, the call gets what there is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 1000)]
+    pub min: Option<u64>,
+    /// Wait until their payloads have so many bytes. With `min`, whichever is reached first counts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 1048576)]
+    pub min_bytes: Option<u64>,
+    /// How long to wait for the first job, or for the minimum; 0 if absent.
     pub wait_ms: Option<u64>,
     /// Overrides the queue's.
     pub lease_ms: Option<u64>,
@@ -49,6 +57,8 @@ impl LeaseBody {
             queue,
             worker_id: self.worker_id.unwrap_or_default(),
             max: self.max.map(small),
+            min: self.min.map(small),
+            min_bytes: self.min_bytes.map(small),
             wait_ms: self.wait_ms.unwrap_or(0),
             lease_ms: self.lease_ms,
             agent_type: self.agent_type.unwrap_or_default(),

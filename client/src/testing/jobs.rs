@@ -70,6 +70,10 @@ impl Jobs for Node {
         let mut changed = self.changed.subscribe();
         loop {
             changed.borrow_and_update();
+            if tokio::time::Instant::now() < until && call.minimum.is_some_and(|min| !self.meets(&call.lease, min)) {
+                drop(tokio::time::timeout_at(until, changed.changed()).await);
+                continue;
+            }
             let jobs = match self.ask(Command::Lease(call.lease.clone())).map_err(status_of)? {
                 Reply::Leased(leased) => self.given(leased),
                 reply => return Err(wrong(&reply)),

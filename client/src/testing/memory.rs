@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use bravo_api::{Code, JobId, Refusal, convert, proto};
+use bravo_model::command::Lease;
 use bravo_model::reply::Leased;
 use bravo_model::rules::Rules;
 use bravo_model::{Command, Effect, Entry, Envelope, Key, Payload, Reply, Value, apply, limits, view};
@@ -119,6 +120,12 @@ impl Memory {
             Reply::Refused(refusal) => Err(refusal),
             reply => Ok(reply),
         }
+    }
+
+    /// Whether a lease would be given its minimum now.
+    pub(super) fn meets(&self, lease: &Lease, minimum: view::Minimum) -> bool {
+        let state = self.present();
+        view::leasable(&state.rows, PARTITION, lease.clone(), state.now()).meets(minimum)
     }
 
     /// A job as callers see it.

@@ -12,6 +12,7 @@ mod dev;
 mod fake;
 mod files;
 mod large;
+mod lease_minimum;
 mod player;
 mod producer;
 mod replays;

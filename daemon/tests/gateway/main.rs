@@ -12,6 +12,7 @@ mod grpc;
 mod harness;
 mod http2;
 mod large;
+mod lease_minimum;
 mod lifecycle;
 mod limits;
 mod links;

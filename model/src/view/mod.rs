@@ -7,7 +7,8 @@
 //!   runs         run, journal, waits, questions, question, link_secret
 //!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows,
 //!                search_workflows, workflow_metadata, gathered, approvals
-//!   queues       queue, queues, load, lanes, deliverable, deliverable_at, offer, held, lendable, loans, lent, urgency
+//!   queues       queue, queues, load, lanes, deliverable, deliverable_at, offer, held, lendable, loans, lent, urgency,
+//!                leasable
 //!   artifacts    artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves, put_away,
 //!                shard_refs, stays
 //!   the clock    now, next_due
@@ -22,6 +23,7 @@ mod approvals;
 mod artifact;
 mod known;
 mod lanes;
+mod leasable;
 mod list;
 mod queue;
 mod run;
@@ -41,6 +43,7 @@ pub use artifact::{
 };
 pub use known::{Coming, Known, known};
 pub use lanes::{LaneLoad, QueueLanes, lanes};
+pub use leasable::{Leasable, Minimum, leasable};
 pub use list::{Page, list};
 pub use queue::{
     Limits, Offer, QueueLoad, QueueView, definition, definitions, deliverable, deliverable_at, held, lendable, lent,

@@ -15,7 +15,7 @@ use crate::paths;
 use crate::problem::{self, Answered};
 use crate::service;
 
-/// Lease ready jobs; wait up to wait_ms for the first. X-Timeout-Ms below wait_ms ends the wait early.
+/// Lease ready jobs; wait up to wait_ms for the first, or for min or min_bytes. X-Timeout-Ms below wait_ms ends the wait early.
 /// Acks that come with the call spare the worker one for them.
 #[utoipa::path(
     post,

@@ -22,10 +22,10 @@ use bravo_services::dispatch::{Card, Described};
 use bravo_services::dispatch::{Credit, Dispatch, Profile, Taken, Undelivered, Waiter};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::oneshot;
+use tokio::sync::{SemaphorePermit, oneshot};
 
 use super::lease_again::Again;
-use super::{items, readiness};
+use super::{items, lease_minimum, readiness};
 use crate::app::App;
 use crate::call::Call;
 
@@ -90,9 +90,17 @@ pub(crate) fn taken(jobs: Undelivered) -> Vec<proto::LeasedJob> {
     jobs.take().into_iter().map(told).collect()
 }
 
+async fn wait_for_jobs(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result<Undelivered, Refusal> {
+    match wanted.minimum {
+        None => first_jobs(app, call, wanted).await,
+        // Boxed, so that the futures of all other calls do not grow by it.
+        Some(minimum) => Box::pin(lease_minimum::enough_jobs(app, call, wanted, minimum)).await,
+    }
+}
+
 /// Jobs that are there, or come in time. With several queues the call stands in all their lines, and the first one that gives
 /// something ends the wait; what another one gives at that very moment goes back.
-async fn wait_for_jobs(app: &Arc<App>, call: &Call, mut wanted: LeaseCall) -> Result<Undelivered, Refusal> {
+pub(super) async fn first_jobs(app: &Arc<App>, call: &Call, mut wanted: LeaseCall) -> Result<Undelivered, Refusal> {
     if wanted.other_queues.is_empty() {
         return of_one_queue(app, call, wanted).await;
     }
@@ -131,8 +139,9 @@ fn rest_of(lease: &Lease, leased: &Undelivered) -> Option<Lease> {
     (max > 0 && bytes_max > 0).then(|| Lease { max, bytes_max, ..lease.clone() })
 }
 
-async fn of_one_queue(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result<Undelivered, Refusal> {
-    let LeaseCall { mut lease, wait_ms, agent_type, capacity, weight, .. } = wanted;
+/// Notes that the worker asks for jobs of a queue: what partitions are asked on its behalf, and its card.
+pub(super) fn announce(app: &App, call: &Call, wanted: LeaseCall) -> (Lease, Arc<Card>) {
+    let LeaseCall { mut lease, agent_type, capacity, weight, .. } = wanted;
     // A worker whose key is for one project gets nobody else's jobs.
     lease.project = call.caller.project.clone();
     let Dispatch { workers, balance, .. } = &*app.dispatch;
@@ -144,11 +153,28 @@ async fn of_one_queue(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result<
     }
     let Slots { any: slots, alike } = card.slots(&lease.queue);
     lease.sticky = Some(Sticky { slots, alike, wait_ms: balance.config.sticky_wait_ms });
-    let longest = Duration::from_millis(wait_ms.min(app.limits.wait_ms_max));
-    let until = Instant::now() + longest;
+    (lease, card)
+}
+
+/// When a call stops waiting: at the latest by a margin before its caller stops listening.
+pub(super) fn wait_ends(app: &App, call: &Call, wait_ms: u64, margin: Duration) -> Instant {
+    let until = Instant::now() + Duration::from_millis(wait_ms.min(app.limits.wait_ms_max));
     // Without X-Timeout-Ms the deadline says nothing of how long a caller may wait.
-    let until = if call.timeout_given { until.min(call.deadline.checked_sub(MARGIN).unwrap_or(until)) } else { until };
-    if longest.is_zero() || until <= Instant::now() {
+    if call.timeout_given { until.min(call.deadline.checked_sub(margin).unwrap_or(until)) } else { until }
+}
+
+/// A place among the calls that wait at this node.
+pub(super) fn waiting_place(app: &App) -> Result<SemaphorePermit<'_>, Refusal> {
+    app.waiting.try_acquire().map_err(|_| {
+        RequestShed { reason: "limits.waiting_leases_max" }.emit();
+        Refusal::retry_after(Code::Shed, "as many lease calls wait at this node as may", 1_000)
+    })
+}
+
+async fn of_one_queue(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result<Undelivered, Refusal> {
+    let until = wait_ends(app, call, wanted.wait_ms, MARGIN);
+    let (lease, card) = announce(app, call, wanted);
+    if until <= Instant::now() {
         return Ok(noted(app, &card, app.dispatch.lease_now(&card, lease, None).await?));
     }
     if app.dispatch.has_priorities(&lease.queue)
@@ -188,10 +214,7 @@ fn noted(app: &App, card: &Card, leased: Undelivered) -> Undelivered {
 
 /// Stands in line until the first delivery, `until`, or the node's leave.
 async fn wait(app: &Arc<App>, lease: &Lease, card: &Arc<Card>, until: Instant) -> Result<Option<Delivery>, Refusal> {
-    let Ok(_place) = app.waiting.try_acquire() else {
-        RequestShed { reason: "limits.waiting_leases_max" }.emit();
-        return Err(Refusal::retry_after(Code::Shed, "as many lease calls wait at this node as may", 1_000));
-    };
+    let _place = waiting_place(app)?;
     let (sender, given) = oneshot::channel();
     let mut receiver = Waiting { dispatch: app.dispatch.clone(), given };
     let credit = Credit::new(lease.max);

@@ -19,6 +19,7 @@ pub(crate) mod keys;
 mod large;
 pub(crate) mod lease;
 mod lease_again;
+mod lease_minimum;
 pub(crate) mod lifecycle;
 pub(crate) mod links;
 pub(crate) mod list;

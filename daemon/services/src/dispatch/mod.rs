@@ -15,7 +15,7 @@
 //! Workers that may have the same jobs (the same labels, the same project or none) stand in one line of a queue;
 //! a leader has something for all in a line or for none, but for jobs with a sticky key. Of a line, [`choice`]
 //! says who is next, and [`shares`] which partition is asked. Who gets little or nothing for a while follows from [`health`]; which sticky keys look for
-//! whom, from [`rendezvous`]; [`balance`] keeps both up to date.
+//! whom, from [`rendezvous`]; [`balance`] keeps both up to date. Calls with a [`minimum`] stand in lines of their own.
 
 pub mod balance;
 pub mod breaker;
@@ -28,6 +28,7 @@ pub mod hungry;
 mod lease_now;
 mod leases;
 mod loans;
+pub mod minimum;
 pub mod overview;
 mod priorities;
 pub mod queue;
@@ -95,6 +96,8 @@ pub struct Dispatch {
     hungry: Hungry,
     /// Leases that are counted in other partitions.
     loans: Loans,
+    /// Lease calls that wait for more than the first job.
+    minimums: minimum::Minimums,
     /// Calls under way that tell of cancelled jobs.
     cancel_calls: Arc<Semaphore>,
 }
@@ -111,6 +114,7 @@ impl Dispatch {
             shares: shares::AllShares::default(),
             hungry: Hungry::default(),
             loans: Loans::default(),
+            minimums: minimum::Minimums::default(),
             cancel_calls: Arc::new(Semaphore::new(leases::CANCEL_CALLS_MAX)),
         });
         this.answer_calls();

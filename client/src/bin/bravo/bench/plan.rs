@@ -65,6 +65,9 @@ pub(crate) struct Args {
     /// Jobs of one enqueue call; more than 1 also acknowledges in batches
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     batch: u32,
+    /// Over REST, lease calls wait for so many jobs, at most a batch
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    lease_min: u32,
     /// Tasks that each await their own call (enqueue, read or start); 32, or 8 with batches
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     producers: Option<u32>,
@@ -127,6 +130,7 @@ pub(super) struct Plan {
     pub(super) calls_per_second: Option<f64>,
     pub(super) payload: usize,
     pub(super) batch: usize,
+    pub(super) lease_min: u32,
     pub(super) producers: usize,
     pub(super) workers: usize,
     pub(super) connections: usize,
@@ -157,6 +161,9 @@ impl Plan {
         if transport == Transport::Rest && global.servers.iter().any(|url| url.starts_with("https:")) {
             return Err(Failure::Usage("--transport rest measures http:// servers only".into()));
         }
+        if args.lease_min > args.batch || (args.lease_min > 1 && transport != Transport::Rest) {
+            return Err(Failure::Usage("--lease-min needs --transport rest, and a --batch at least as large".into()));
+        }
         let urls = || global.servers.iter().map(|url| base(url)).collect();
         let daemons = match (args.daemon_pids.is_empty(), args.daemon_cpu) {
             (false, _) => Some(Daemons::Processes(args.daemon_pids.clone())),
@@ -172,6 +179,7 @@ impl Plan {
             calls_per_second: args.rate.map(|rate| rate / f64::from(args.batch)),
             payload: args.payload as usize,
             batch: args.batch as usize,
+            lease_min: args.lease_min,
             producers: side(args.producers),
             workers: side(args.workers),
             connections: args.connections.map_or(global.servers.len(), |number| number as usize).max(1),

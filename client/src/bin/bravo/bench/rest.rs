@@ -178,7 +178,9 @@ impl Caller {
     /// Leases, each time with the acks of what it had before; how many acks were accepted.
     async fn work(self, number: usize, stop: CancellationToken) -> u64 {
         let lease = format!("{}/api/v1/queues/{}/lease", self.url, self.plan.queue);
-        let ask = format!("\"worker_id\":\"bench-{number}\",\"max\":{},\"wait_ms\":{WAIT_MS}", self.plan.batch);
+        // Earlier versions refuse the field.
+        let min = if self.plan.lease_min > 1 { format!(",\"min\":{}", self.plan.lease_min) } else { String::new() };
+        let ask = format!("\"worker_id\":\"bench-{number}\",\"max\":{},\"wait_ms\":{WAIT_MS}{min}", self.plan.batch);
         let (mut accepted, mut held) = (0, acks(&[]));
         while !stop.is_cancelled() {
             // An ack whose answer was lost is sent again.
