@@ -15,6 +15,7 @@ python3 tests/promises
 BRAVO_BIN="${CARGO_TARGET_DIR:-target}/debug" scripts/docs.sh
 python3 tests/released/data.py check "${CARGO_TARGET_DIR:-target}/debug/bravod"
 tests/openapi.sh
+python3 tests/top.py
 tests/released/library.sh f5e4d7a
 client/python/test.sh
 if command -v npm > /dev/null; then
