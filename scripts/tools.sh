@@ -30,4 +30,10 @@ if ! cmp --silent deploy/grafana/requirements.txt "$tools/done-grafana-sdk"; the
     "$tools/grafana-sdk/bin/pip" install --quiet --disable-pip-version-check --requirement deploy/grafana/requirements.txt >&2
     cp deploy/grafana/requirements.txt "$tools/done-grafana-sdk"
 fi
+
+# A collector of OpenTelemetry, which its makers give out as a package for Python.
+if [ ! -e "$tools/bin/rotel-agent" ]; then
+    "$tools/grafana-sdk/bin/pip" install --quiet --disable-pip-version-check --no-deps --upgrade --target "$tools/rotel" rotel==0.0.1a15 >&2
+    install "$tools/rotel/rotel/rotel-agent" "$tools/bin"
+fi
 echo "$tools/bin"

@@ -35,7 +35,7 @@ class Top(unittest.TestCase):
             free.bind(("127.0.0.1", 0))
             port = free.getsockname()[1]
         self.url = f"http://127.0.0.1:{port}"
-        command = [BUILT / "bravod", "dev", f"--port={port}", f"--data-dir={self.folder / 'data'}"]
+        command = [str(BUILT / "bravod"), "dev", f"--port={port}", f"--data-dir={self.folder / 'data'}"]
         settings = {"RUST_LOG": "error", "BRAVO_CLUSTER__PARTITIONS": "1", "BRAVO_SCALING__TICK_MS": "1000"}
         node = subprocess.Popen(command, env=settings, stdout=subprocess.DEVNULL)
         self.addCleanup(node.wait)

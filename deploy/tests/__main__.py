@@ -1,6 +1,7 @@
 """Holds what deploy/ has for Kubernetes, nginx, k6 and Prometheus to the real programs, all on loopback.
 
-    python3 deploy/tests [rules] [promtool] [grafana] [prometheus] [chart] [chart-monitoring] [kubernetes] [nginx] [k6]
+    python3 deploy/tests [rules] [promtool] [grafana] [prometheus] [otlp] [chart] [chart-monitoring] [kubernetes]
+                         [nginx] [k6]
 
 Needs target/debug/bravod, bravo and bravo-agent. What else is not installed is left out: scripts/tools.sh installs it all.
 BRAVO_KUBERNETES=1 demands all that the chart's tests need.
@@ -19,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 import chart
+import collector
 import grafana
 import live
 import load
@@ -80,6 +82,12 @@ def of_prometheus(report: Report, stack: ExitStack, folder: Path) -> None:
     all(report.run(case, cluster) for case in scraped.CASES)
 
 
+def of_otlp(report: Report, stack: ExitStack, folder: Path) -> None:
+    """Traces, metrics and logs, at a collector."""
+    for case in collector.CASES:
+        report.run(case, stack, folder)
+
+
 def of_the_charts_monitoring(report: Report, _stack: ExitStack, folder: Path) -> None:
     """Rules and dashboard, as the chart has them."""
     for case in promtool.CHART_CASES:
@@ -121,6 +129,7 @@ GROUPS = {
     "promtool": (of_promtool, ["promtool"]),
     "grafana": (of_grafana, [grafana.PYTHON]),
     "prometheus": (of_prometheus, ["prometheus"]),
+    "otlp": (of_otlp, ["rotel-agent"]),
     "chart": (of_the_chart, ["helm"]),
     "chart-monitoring": (of_the_charts_monitoring, ["helm", "promtool"]),
     "kubernetes": (of_kubernetes, ["helm", "kubectl", "etcd", "kube-apiserver", "kube-controller-manager", "bwrap"]),

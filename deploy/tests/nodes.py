@@ -11,7 +11,7 @@ import programs
 class Nodes:
     """They end with the stack."""
 
-    def __init__(self, stack: ExitStack, folder: Path, more: str = "") -> None:
+    def __init__(self, stack: ExitStack, folder: Path, more: str = "", env: dict[str, str] | None = None) -> None:
         certs = folder / "certs"
         self.certs = certs
         self.authority = certs / "client-ca.pem"
@@ -44,7 +44,7 @@ key = "certs/node-{number}.key"
                 encoding="utf-8",
             )
             command = [str(programs.BUILT / "bravod"), "--config", str(file)]
-            self.processes.append(programs.start(stack, folder / f"{number}.log", command))
+            self.processes.append(programs.start(stack, folder / f"{number}.log", command, env))
         programs.until("three nodes that are ready", lambda: all(map(is_ready, self.ports)))
 
 
