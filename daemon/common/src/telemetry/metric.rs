@@ -77,8 +77,8 @@ macro_rules! metrics {
 use MetricKind::{Counter, Gauge, Histogram};
 
 metrics! {
-    /// Time from a request's header lines to the end of its answer. Lease calls count with the time
-    /// that they waited for a job.
+    /// Time from a request's header lines until its answer begins: sending the body, a download or a stream does not count.
+    /// Lease calls count with the time that they waited for a job.
     REQUEST_SECONDS = "api_request_duration_seconds", Histogram(Buckets::Request), "seconds", ["method", "endpoint", "status"];
     /// Time from a workflow's start to its end, in the partitions that this node led then. Parts of other
     /// workflows are not counted.
