@@ -1,4 +1,4 @@
-//! `GET /api/v1/scaling/{agent_type}/decisions`.
+//! `GET /api/v1/scaling/{agent_type}/decisions` and `/forecasts`.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -23,4 +23,24 @@ pub struct DecisionAnswer {
     pub recommended: u32,
     /// One sentence with the numbers that led there.
     pub why: String,
+}
+
+/// What was forecast for a pool, as the node that answers has seen it since it started.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PastForecastListAnswer {
+    /// One for every second tick, the newest first; 150 at most.
+    pub forecasts: Vec<PastForecastAnswer>,
+}
+
+/// The nearest point of a forecast: the one for when an agent that was started then would be ready.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PastForecastAnswer {
+    /// When it was made.
+    pub made_at: Timestamp,
+    /// The moment that it is for.
+    pub at: Timestamp,
+    /// Agents' worth of jobs that were to arrive, in the middle.
+    pub p50: f64,
+    /// The same, to be stayed below nine times in ten.
+    pub p90: f64,
 }

@@ -45,7 +45,7 @@ pub use cluster::{
     AddMemberBody, ClusterAnswer, ClusterQuery, ClusterStateAnswer, DigestAnswer, DigestQuery, Group, GroupDigest,
     Member, NodeAnswer, NodeVersion, PartitionAnswer, ReplicaDigest, TransferAnswer, TransferBody, UpgradeAnswer,
 };
-pub use decisions::{DecisionAnswer, DecisionListAnswer};
+pub use decisions::{DecisionAnswer, DecisionListAnswer, PastForecastAnswer, PastForecastListAnswer};
 pub use enqueue::{EnqueueAnswer, EnqueueBody, EnqueuedAnswer, EtaAnswer};
 pub use events::{EventsQuery, JobEventAnswer, event_text};
 pub use jobs::{JobAnswer, JobListAnswer, JobStateAnswer, ListJobsQuery, ReadQuery, State, WaitQuery, WhyAnswer};

@@ -30,6 +30,7 @@ use super::body::Budget;
 use super::service::artifacts::Turns;
 use super::service::decisions::Decisions;
 use super::service::definitions::Definitions;
+use super::service::forecasts::Forecasts;
 use super::service::load::History;
 use super::service::placement::Placement;
 use super::service::quotas::Rates;
@@ -103,6 +104,8 @@ pub(crate) struct App {
     pub(crate) flows: FlowCounters,
     /// What scaling decided lately.
     pub(crate) decisions: Decisions,
+    /// What scaling expected lately.
+    pub(crate) forecasts: Forecasts,
     /// The load of the last day.
     pub(crate) load: parking_lot::Mutex<History>,
     /// Where jobs go that may go anywhere.
@@ -153,6 +156,7 @@ impl App {
             gauges: QueueGauges::default(),
             flows: FlowCounters::default(),
             decisions: Decisions::new(config.scaling.tick_ms),
+            forecasts: Forecasts::new(config.scaling.tick_ms),
             load: parking_lot::Mutex::default(),
             placement: Placement::default(),
             artifact_turns: Turns::default(),

@@ -52,6 +52,7 @@ pub(crate) const RESTORE: &str = "/api/v1/restore";
 pub(crate) const POOLS: &str = "/api/v1/scaling";
 pub(crate) const POOL: &str = "/api/v1/scaling/{agent_type}";
 pub(crate) const POOL_DECISIONS: &str = "/api/v1/scaling/{agent_type}/decisions";
+pub(crate) const POOL_FORECASTS: &str = "/api/v1/scaling/{agent_type}/forecasts";
 pub(crate) const POOL_HISTORY: &str = "/api/v1/scaling/{agent_type}/history";
 pub(crate) const POOL_EVENTS: &str = "/api/v1/scaling/{agent_type}/events";
 pub(crate) const POOL_EVENT: &str = "/api/v1/scaling/{agent_type}/events/{name}";

@@ -69,6 +69,33 @@ async fn changes_are_told_without_what_they_are_and_at_most_once_a_second() {
 }
 
 #[tokio::test]
+async fn forecasts_are_remembered_as_they_were_made() {
+    let (node, _) = own_node(|config| config.scaling.tick_ms = 1_000).await;
+    let path = "/api/v1/scaling/foreseen";
+    let read = async || call_at(node, Method::GET, &format!("{path}/forecasts"), &[], "").await.ok();
+    assert_eq!(read().await, json!({"forecasts": []}));
+    call_at(node, Method::PUT, path, &[], json!({"min": 1, "max": 20}).to_string()).await.ok();
+    let history = json!({"arrivals": vec![40; 600], "tick_ms": 1_000, "service_ms": 300});
+    let put = call_at(node, Method::PUT, &format!("{path}/history"), &[], history.to_string()).await;
+    assert_eq!(put.status, 204, "{}", put.text);
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let mut first = None;
+    loop {
+        let list = read().await;
+        let all = list["forecasts"].as_array().unwrap();
+        first = first.or_else(|| all.iter().find(|one| one["p50"].as_f64() > Some(0.0)).cloned());
+        if let Some(first) = first.as_ref().filter(|first| all[0] != **first) {
+            assert!(all.contains(first) && all[0]["made_at"].as_str() > first["made_at"].as_str(), "{list}");
+            assert!(first["at"].as_str() > first["made_at"].as_str(), "{first}");
+            assert!(first["p90"].as_f64() >= first["p50"].as_f64(), "{first}");
+            break;
+        }
+        assert!(Instant::now() < deadline, "{list}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+#[tokio::test]
 async fn each_change_of_the_advice_for_a_pool_is_remembered_with_its_reason() {
     let (node, _) = own_node(|config| config.scaling.tick_ms = 1_000).await;
     let deadline = Instant::now() + Duration::from_secs(60);

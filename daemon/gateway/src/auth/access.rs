@@ -225,6 +225,7 @@ table! {
     "scaling.put" ADMIN all, [PUT POOL], "/bravo.v1.Scaling/Put";
     "scaling.delete" ADMIN all, [DELETE POOL], "/bravo.v1.Scaling/Delete";
     "scaling.list_decisions" READ all, [GET POOL_DECISIONS], -;
+    "scaling.list_forecasts" READ all, [GET POOL_FORECASTS], -;
     "scaling.read_history" READ all, [GET POOL_HISTORY], "/bravo.v1.Scaling/GetHistory";
     "scaling.put_history" ADMIN all, [PUT POOL_HISTORY], "/bravo.v1.Scaling/PutHistory";
     "scaling.list_events" READ all, [GET SCALING_EVENTS], "/bravo.v1.Scaling/ListEvents";

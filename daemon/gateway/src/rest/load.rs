@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use bravo_api::json::{DecisionListAnswer, LoadAnswer, LoadQuery};
+use bravo_api::json::{DecisionListAnswer, LoadAnswer, LoadQuery, PastForecastListAnswer};
 use http::Uri;
 
 use super::extract::{AgentType, Asked};
@@ -45,6 +45,20 @@ pub(super) async fn read(State(app): State<Arc<App>>, Asked(query): Asked<LoadQu
 pub(super) async fn decisions(State(app): State<Arc<App>>, AgentType(of): AgentType, uri: Uri) -> Answered {
     super::refuse_query(&uri)?;
     problem::ok(&app.decisions.of(&of))
+}
+
+/// List what was forecast for a pool, from this node's memory.
+#[utoipa::path(
+    get,
+    path = paths::POOL_FORECASTS,
+    tag = "scaling",
+    operation_id = "listScalingForecasts",
+    params(("agent_type" = String, Path, description = "The type of agents.")),
+    responses((status = 200, description = "The forecasts; none of a pool that is not known.", body = PastForecastListAnswer)),
+)]
+pub(super) async fn forecasts(State(app): State<Arc<App>>, AgentType(of): AgentType, uri: Uri) -> Answered {
+    super::refuse_query(&uri)?;
+    problem::ok(&app.forecasts.of(&of))
 }
 
 /// Hear that something has changed, and not what: at most once a second, and every five seconds while the cluster is busy.

@@ -126,6 +126,7 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::CLUSTER_UPGRADE, get(cluster::upgrading).post(cluster::upgrade))
         .route(paths::CLUSTER_RESUME, post(cluster::resume))
         .route(paths::POOL_DECISIONS, get(load::decisions))
+        .route(paths::POOL_FORECASTS, get(load::forecasts))
         .route(paths::POOLS, get(scaling::list))
         .route(paths::POOL_HISTORY, get(scaling::history).put(scaling::put_history))
         .route(paths::SCALING_EVENTS, get(scaling_events::list))

@@ -62,11 +62,12 @@ impl Decisions {
     }
 }
 
-/// Notes changes until the node takes its leave.
+/// Notes changes and forecasts until the node takes its leave.
 pub(crate) async fn follow(app: Arc<App>) {
     let (every, mut sizes) = (app.decisions.look_every, Sizes::new());
     while tokio::time::timeout(every, app.drain.cancelled()).await.is_err() {
         if let Ok(pools) = app.scaling.pools(None, Instant::now() + every).await {
+            app.forecasts.note(&pools);
             sizes = app.decisions.note(pools, &sizes, app.cluster.now(META_GROUP));
         }
     }

@@ -12,6 +12,7 @@ pub(crate) mod ends;
 pub(crate) mod enqueue;
 pub(crate) mod events;
 pub(crate) mod follow;
+pub(crate) mod forecasts;
 pub(crate) mod gauges;
 pub(crate) mod items;
 pub(crate) mod jobs;

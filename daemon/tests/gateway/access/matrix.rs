@@ -42,7 +42,7 @@ fn needs(operation: &str) -> Needs {
         | "getTask" | "listItems" | "workflowEvents" | "listArtifacts" | "getArtifact" => LOOK,
         "getLoad" | "changes" | "listScheduleRuns" | "listApprovals" => READ,
         "getCaller" | "whyWorkflow" => LOOK,
-        "listScalingDecisions" => WHOLE_READ,
+        "listScalingDecisions" | "listScalingForecasts" => WHOLE_READ,
         "runSchedule" | "backfillSchedule" => OWN_ADMIN,
         "putArtifact" => MAKE,
         "putSchedule" | "deleteSchedule" | "pauseSchedule" | "resumeSchedule" | "putWebhook" | "deleteWebhook"

@@ -82,6 +82,7 @@ use utoipa::OpenApi;
         super::load::changes,
         super::load::read,
         super::load::decisions,
+        super::load::forecasts,
         super::schedules::list,
         super::schedules::read,
         super::schedules::put,
