@@ -12,6 +12,15 @@ export default defineConfig({
     timeout: 240_000,
     expect: { timeout: 60_000 },
     reporter: "list",
+    projects: [
+        { name: "desktop" },
+        // The tests of views look at both widths by themselves.
+        {
+            name: "phone",
+            testIgnore: ["views.spec.ts", "pictures.spec.ts"],
+            use: { viewport: { width: 390, height: 844 }, colorScheme: "dark" },
+        },
+    ],
     use: {
         actionTimeout: 60_000,
         viewport: { width: 1280, height: 800 },

@@ -43,8 +43,11 @@ test("a count of dead jobs leads to them, and they are retried and redriven", as
     await dashboard.row("no dial tone").getByRole("link", { name: id }).click();
     await dashboard.button("Retry").click();
     await expect(dashboard.state).toHaveText("ready");
+    const attempts = dashboard.card("Attempts").getByRole("listitem");
+    await expect(attempts).toHaveText([/Until attempt 1/, /no dial tone/, /Until the next/]);
     await work.fail("faxes", "busy");
     await expect(dashboard.state).toHaveText("dead");
+    await expect(attempts).toHaveText([/Until attempt 1/, /no dial tone/, /Until attempt 2/, /busy/]);
     await dashboard.open("queues/faxes");
     await dashboard.confirm("Redrive");
     await dashboard.told("Put 1 job back.");
@@ -67,6 +70,10 @@ test("a job is enqueued, cancelled and run again, and its large numbers stay as 
     await dashboard.dialog.getByLabel("Queue", { exact: true }).fill("parcels");
     await dashboard.button("Enqueue", dashboard.dialog).click();
     await dashboard.shows('"id": 12345678901234567891');
+    await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+    await dashboard.button("Copy", dashboard.card("Payload")).click();
+    await dashboard.told("Copied.");
+    expect(await page.evaluate(() => navigator.clipboard.readText())).toContain('"id": 12345678901234567891');
     await dashboard.confirm("Cancel");
     await expect(dashboard.state).toHaveText("cancelled");
 
@@ -116,6 +123,9 @@ test("a run streams, takes a signal, and is retried from a step", async ({ dashb
     await expect(dashboard.card("Stream").locator("pre")).toHaveText("Twice");
 
     await work.park(lease, "go");
+    await dashboard.open("jobs?queue=essays");
+    await expect(dashboard.row(id)).toContainText('A run that waits for the signal "go".');
+    await dashboard.row(id).getByRole("link", { name: id }).click();
     await dashboard.confirm("Signal", { Name: "go", Value: "7" });
     await expect.poll(() => work.noted(id, "go")).toBe(7);
     await work.fail("essays", "out of ink");

@@ -31,7 +31,7 @@ test("a key is asked for once, and goes nowhere but into the header", async ({ d
     expect(calls.join() + (await page.evaluate(() => JSON.stringify(localStorage) + document.cookie))).not.toContain(
         nodes.key,
     );
-    await page.getByRole("button", { name: "Sign out" }).click();
+    await dashboard.button("Sign out", await dashboard.navigation()).click();
     await expect(page.getByLabel("API key")).toBeVisible();
     expect(await page.evaluate(() => sessionStorage.length)).toBe(0);
 });
@@ -68,12 +68,14 @@ test("a reader of one project sees that project, is offered nothing that it may 
     await dashboard.open("queues/tills");
     await signIn(dashboard, key);
     await expect(dashboard.card("Jobs").getByRole("link", { name: /^j\d/ })).toHaveText([own]);
-    await expect(page.getByRole("navigation").getByRole("link", { name: /Cluster|Workers|Keys|Audit/ })).toHaveCount(0);
     await expect(dashboard.button("Purge")).toHaveCount(0);
     await dashboard.open(`jobs/${own}`);
     await expect(dashboard.state).toHaveText("ready");
     await expect(page.getByRole("main").getByRole("button", { name: /Cancel|Run again/ })).toHaveCount(0);
-    await expect(page.getByRole("navigation")).toContainText("read in shop");
+    const views = await dashboard.navigation();
+    await expect(views).toContainText("read in shop");
+    await expect(views.getByRole("link", { name: /Cluster|Workers|Keys|Audit/ })).toHaveCount(0);
+    await views.getByRole("link", { name: "Jobs" }).click();
     await dashboard.open("cluster");
     await dashboard.shows("This key may not see that.");
     expect(refused).toEqual([]);

@@ -1,9 +1,11 @@
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import type {
     ClusterStateAnswer,
     LoadAnswer,
     QueueListAnswer,
-    ScalingAnswer,
     ScheduleListAnswer,
     WebhookAnswer,
 } from "../src/api/schema";
@@ -39,49 +41,30 @@ test("a webhook is added with its secret, disabled, enabled and deleted", async 
     await dashboard.shows("This project has no webhook.");
 });
 
-test("a policy is set, and the decision that follows is listed", async ({ dashboard, nodes }) => {
-    await nodes.call("PUT", "/scaling/painters", { min: 1, max: 9 });
-    await dashboard.open("scaling/painters");
-    await dashboard.confirm("Set policy", { "At least": "4" });
-    await expect(dashboard.card("Decisions").locator("[data-label=Needed]").first()).toHaveText("4");
-    expect(await nodes.call<ScalingAnswer>("GET", "/scaling/painters")).toMatchObject({ min: 4, max: 9 });
-    await dashboard.page.reload();
-    await expect(dashboard.card("Decisions").locator(".legend")).toContainText("Needed 4");
-});
-
-test("an event is announced, shaded in the forecast and withdrawn, and one that is over has its score", async ({
+test("a delivery that died is listed with the receiver's answer, and is sent again", async ({
     dashboard,
-    page,
     nodes,
+    work,
 }) => {
-    dashboard.expected.push(/status of 400/);
-    const soon = (ms: number) => new Date(Date.now() + ms).toISOString();
-    const inMinutes = (minutes: number) => soon(minutes * 60_000).slice(0, 16);
-    await nodes.call("PUT", "/scaling/ushers", { min: 1, max: 20 });
-    await nodes.call("PUT", "/scaling/ushers/history", {
-        arrivals: Array(600).fill(20),
-        tick_ms: 2_000,
-        service_ms: 300,
-    });
-    await nodes.call("PUT", "/scaling/ushers/events/rehearsal", { from: soon(0), until: soon(8_000), factor: 2 });
-    await dashboard.open("scaling/ushers");
-    await dashboard.confirm("Announce", {
-        Name: "premiere",
-        From: inMinutes(5),
-        Until: inMinutes(4),
-        "Times the usual jobs": "3",
-    });
-    await expect(dashboard.dialog.getByRole("alert")).toContainText("until");
-    await inspect(page, "announce");
-    await dashboard.dialog.getByLabel("Until").fill(inMinutes(10));
-    await dashboard.button("Announce", dashboard.dialog).click();
-    await expect(dashboard.row("premiere")).toContainText("announced");
-    await expect(dashboard.card("Load and forecast").locator(".legend")).toContainText("premiere, 3 ×");
-    await expect(dashboard.row("rehearsal")).toContainText(/over.*0 jobs came/);
-    await inspect(page, "events");
-    await dashboard.confirm("Withdraw", {}, dashboard.row("premiere"));
-    await expect(dashboard.card("Load and forecast")).not.toContainText("premiere");
-    expect((await nodes.call<ScalingAnswer>("GET", "/scaling/ushers")).events).toEqual([]);
+    let status = 410;
+    const receiver = createServer((_, answer) => answer.writeHead(status).end())
+        .listen(0, "127.0.0.1")
+        .unref();
+    await once(receiver, "listening");
+    const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/`;
+    await nodes.call("PUT", "/webhooks/bell?project_id=belfry", { url, events: ["job.dead"] });
+    await work.enqueue("ropes", { project_id: "belfry" });
+    await work.fail("ropes", "it tore");
+    await dashboard.open("webhooks?project=belfry");
+    await expect(dashboard.card("Deliveries").locator("tbody tr")).toHaveText([/dead.*410/]);
+    status = 204;
+    await dashboard.button("Enable").click();
+    await dashboard.told("Enabled bell.");
+    await dashboard.card("Deliveries").getByRole("link", { name: /^j\d/ }).click();
+    await expect(dashboard.card("Payload")).toContainText("it tore");
+    await dashboard.button("Retry").click();
+    await expect(dashboard.state).toHaveText("succeeded");
+    receiver.close();
 });
 
 test("a worker is listed with what it holds, and charts follow the queue", async ({ dashboard, work }) => {
@@ -139,6 +122,7 @@ test("the keyboard reaches views, ids and dialogs, and gets its place back", asy
 
 test("a phone has a menu, and the chosen theme is kept", async ({ dashboard, page }) => {
     await page.setViewportSize({ width: 390, height: 844 });
+    await page.emulateMedia({ colorScheme: "light" });
     await dashboard.open("keys");
     await page.getByRole("button", { name: "Menu" }).click();
     await page.getByRole("navigation").getByRole("link", { name: "Cluster" }).click();
@@ -201,4 +185,16 @@ test("the overview names nodes that are down or lag, open breakers and late sche
     ]) {
         await expect(dashboard.card("Needs attention")).toContainText(text);
     }
+});
+
+// Only a restore pauses a cluster, so that is written into the node's answer. The call to resume goes to the node.
+test("a cluster that is paused since its restore is resumed", async ({ dashboard, page, nodes }) => {
+    const cluster = await nodes.call<ClusterStateAnswer>("GET", "/cluster");
+    await page.route(
+        (url) => url.pathname === "/api/v1/cluster",
+        (route) => route.fulfill({ json: { ...cluster, paused: true } }),
+    );
+    await dashboard.open("cluster");
+    await dashboard.confirm("Resume");
+    await dashboard.told("Resumed the cluster.");
 });

@@ -67,3 +67,17 @@ test("workflows are found by an attribute, and those that failed are redriven", 
     await inspect(page, "workflows found");
     await work.succeed("payroll");
 });
+
+test("a bulk action that has not ended is stopped", async ({ dashboard, page, nodes, work }) => {
+    const id = await work.enqueue("leaflets");
+    // Nodes would be done with it at once.
+    await nodes.call("POST", "/queues/bravo.bulk/pause");
+    await dashboard.open("jobs?queue=leaflets");
+    await dashboard.confirm("Cancel all");
+    await dashboard.button("Stop").click();
+    await dashboard.shows("was stopped: 0 matched, 0 changed.");
+    await nodes.call("POST", "/queues/bravo.bulk/resume");
+    await page.getByRole("link", { name: "Dismiss" }).click();
+    await expect(page.getByText("The bulk action")).toHaveCount(0);
+    expect((await work.job(id)).state).toBe("ready");
+});

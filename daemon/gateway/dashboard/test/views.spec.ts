@@ -88,3 +88,16 @@ test("what users wrote stays text, and fits however long it is", async ({ dashbo
         await inspect(page, `long ${address.slice(0, 12)}`);
     }
 });
+
+test("the content policy lets in the node's own script and style, and nothing else", async ({ nodes }) => {
+    const policy = (await fetch(nodes.url)).headers.get("content-security-policy") ?? "";
+    expect(Object.fromEntries(policy.split(";").map((part) => part.trim().split(/ (.*)/, 2)))).toEqual({
+        "default-src": "'none'",
+        "script-src": "'self'",
+        "style-src": "'self'",
+        "connect-src": "'self'",
+        "base-uri": "'none'",
+        "form-action": "'none'",
+        "frame-ancestors": "'none'",
+    });
+});

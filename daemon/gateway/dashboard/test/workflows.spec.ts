@@ -29,6 +29,14 @@ test("a workflow that hangs deep inside is explained, and mended from the overvi
     await expect(dashboard.state).toHaveText("succeeded");
 });
 
+test("a workflow that waits for an approval is approved in its own view", async ({ dashboard, work }) => {
+    const id = await work.start("Expenses", { tasks: [{ id: "sign", approval: true }] });
+    await dashboard.open(`workflows/${id}`);
+    await dashboard.shows("sign waits for an approval.");
+    await dashboard.button("Approve").click();
+    await expect(dashboard.state).toHaveText("succeeded");
+});
+
 test("a workflow is retried from a task that had succeeded", async ({ dashboard, work }) => {
     const tasks = [
         { id: "weigh", queue: "scales" },
@@ -79,6 +87,7 @@ test("a workflow is signalled, rejected, retried, paused, approved and cancelled
     await dashboard.told(`Approved check of ${id}.`);
     await dashboard.open(`workflows/${id}`);
     await expect(dashboard.card("Graph")).toContainText("No worker for its queue");
+    await expect(dashboard.card("Tasks").getByRole("listitem").last()).toHaveText(/send.*no worker for its queue/);
     await dashboard.confirm("Cancel");
     await expect(dashboard.state).toHaveText("cancelled");
 });
@@ -103,6 +112,7 @@ test("a graph has each task behind those that it depends on, at both widths", as
                         .join(""),
                 );
         }, axis);
+    await page.setViewportSize({ width: 1280, height: 800 });
     await expect.poll(() => order("x")).toEqual(["a", "be", "c", "d"]);
     await page.setViewportSize({ width: 390, height: 844 });
     await expect.poll(() => order("y")).toEqual(["a", "be", "c", "d"]);

@@ -51,11 +51,14 @@ function clock(at: number, spanMs: number): string {
 export function Chart({
     series,
     periods = [],
+    now,
     format = compact,
     height = 140,
 }: {
     series: Series[];
     periods?: Period[];
+    /** Marked, where the series reach into the future. */
+    now?: number;
     format?: (value: number) => string;
     height?: number;
 }) {
@@ -134,6 +137,14 @@ export function Chart({
                         {clock(end - span * (1 - share), span)}
                     </text>
                 ))}
+                {now !== undefined && now > end - span && now < end && (
+                    <g class="now">
+                        <line x1={x(now)} x2={x(now)} y1={TOP} y2={y(0)} />
+                        <text x={x(now) + 4} y={TOP + 12}>
+                            now
+                        </text>
+                    </g>
+                )}
                 {series.map(({ name, tone, points, floor, isDashed }) => (
                     <g key={name} class={tone}>
                         {!isDashed && (

@@ -17,6 +17,7 @@ const PATHS = {
     audit: "M12 3l8 3v6c0 4-3 8-8 9-5-1-8-5-8-9V6zM9 12l2 2 4-4",
     search: "M4 11a7 7 0 1 0 14 0 7 7 0 1 0-14 0M16 16l5 5",
     theme: "M20 14A8.5 8.5 0 1 1 10 4a7 7 0 0 0 10 10z",
+    copy: "M9 9h11v11H9zM5 15H4V4h11v1",
     menu: "M4 6h16M4 12h16M4 18h16",
     good: "M5 13l4 4L19 7",
     bad: "M6 6l12 12M18 6L6 18",

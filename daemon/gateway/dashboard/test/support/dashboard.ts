@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test as base, expect, type Locator, type Page } from "@playwright/test";
+import { inspectDialog } from "./inspect";
 import { Nodes } from "./nodes";
 import { Work } from "./work";
 
@@ -24,6 +25,13 @@ export class Dashboard {
 
     async open(view: string): Promise<void> {
         await this.page.goto(`${this.url}/#/${view}`);
+    }
+
+    /** The list of views, which a phone has behind its menu. */
+    async navigation(): Promise<Locator> {
+        const menu = this.page.getByRole("button", { name: "Menu", expanded: false });
+        if (await menu.isVisible()) await menu.click();
+        return this.page.getByRole("navigation");
     }
 
     card(title: string): Locator {
@@ -52,6 +60,7 @@ export class Dashboard {
         await this.button(name, within).click();
         for (const [label, value] of Object.entries(values))
             await this.dialog.getByLabel(new RegExp(`^${label}$`)).fill(value);
+        await inspectDialog(this.page, name);
         await this.button(name, this.dialog).click();
     }
 

@@ -9,8 +9,8 @@ const LOOKS = [
 
 /** Inspects the page wide and light, and narrow and dark. `BRAVO_SCREENSHOTS` keeps a picture of each. */
 export async function inspect(page: Page, name: string): Promise<void> {
-    // The content policy lets no script into the page, but does not bind the debugger.
-    if (await page.evaluate(() => !("axe" in window))) await page.evaluate(axe.source);
+    await loadAxe(page);
+    const before = page.viewportSize() ?? LOOKS[0];
     for (const { colorScheme, ...size } of LOOKS) {
         await page.setViewportSize(size);
         await page.emulateMedia({ colorScheme });
@@ -27,16 +27,29 @@ export async function inspect(page: Page, name: string): Promise<void> {
                 fullPage: true,
             });
         }
-        expect(await page.evaluate(violations), `${name} at ${size.width} px`).toEqual([]);
+        expect(await page.evaluate(violations, "html"), `${name} at ${size.width} px`).toEqual([]);
     }
-    await page.setViewportSize({ width: LOOKS[0].width, height: LOOKS[0].height });
+    await page.setViewportSize(before);
 }
 
-async function violations(): Promise<string[]> {
+/** Inspects the open dialog at the present width: tests of actions run at both. */
+export async function inspectDialog(page: Page, name: string): Promise<void> {
+    await expect(page.getByRole("dialog")).toBeVisible();
+    await loadAxe(page);
+    await expect.poll(() => page.evaluate(cutTexts), { message: name }).toEqual([]);
+    expect(await page.evaluate(violations, "dialog"), name).toEqual([]);
+}
+
+/** The content policy lets no script into the page, but does not bind the debugger. */
+async function loadAxe(page: Page): Promise<void> {
+    if (await page.evaluate(() => !("axe" in window))) await page.evaluate(axe.source);
+}
+
+async function violations(within: string): Promise<string[]> {
     // Whatever is scrolled under the bar at the top would count as too small to hit.
     scrollTo(0, 0);
     const runOnly = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"];
-    const found = await (window as unknown as { axe: typeof axe }).axe.run({
+    const found = await (window as unknown as { axe: typeof axe }).axe.run(within, {
         runOnly,
         preload: false,
         resultTypes: ["violations"],

@@ -8,6 +8,7 @@ import { Ago, ErrorLine, idLink, link } from "../../ui/values";
 import { BulkActions, BulkStanding } from "../search/Bulk";
 import { wholeFilter } from "../search/filter";
 import { attributes, Choices, noneFound, useFound } from "../search/parts";
+import { useWaits } from "./waits";
 
 const STATES = ["ready", "leased", "scheduled", "blocked", "succeeded", "dead", "cancelled"];
 
@@ -16,6 +17,7 @@ export function JobList({ queue, project }: { queue?: string; project?: string }
     const { state } = route.value.query;
     const filter = wholeFilter("jobs", { queue, project, state });
     const loaded = useFound<JobListAnswer>("jobs", filter);
+    const waits = useWaits(loaded.data?.jobs ?? []);
     return (
         <>
             <Choices name="state" states={STATES} />
@@ -30,7 +32,12 @@ export function JobList({ queue, project }: { queue?: string; project?: string }
                             empty={noneFound("jobs", page.next_cursor)}
                             columns={{
                                 Job: (job) => idLink(job.id),
-                                State: (job) => <Badge state={job.state} />,
+                                State: (job) => (
+                                    <>
+                                        <Badge state={job.state} />
+                                        {waits.get(job.id) && <div class="muted">{waits.get(job.id)}</div>}
+                                    </>
+                                ),
                                 ...(queue ? {} : { Queue: (job: JobAnswer) => link("queues", job.queue) }),
                                 Project: (job) => job.project_id,
                                 ...(page.jobs.some((job) => job.metadata.attributes) && {

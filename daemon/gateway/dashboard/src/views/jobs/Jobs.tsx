@@ -19,7 +19,7 @@ export function Jobs() {
                             name: "filter",
                             label: "Filter",
                             isWide: true,
-                            placeholder: "attributes.customer = acme and error ~ timeout",
+                            placeholder: "attributes.customer = acme",
                         },
                     ]}
                 />

@@ -1,18 +1,16 @@
 import { path, send } from "../../api/http";
-import type { ForecastPointAnswer, ScalingAnswer, ScalingEventAnswer, ScalingEventListAnswer } from "../../api/schema";
-import { Chart, type Point } from "../../figures/Chart";
+import type { ScalingAnswer, ScalingEventListAnswer } from "../../api/schema";
 import { object } from "../../form/fields";
 import { useGet } from "../../state/load";
 import { Action } from "../../ui/Action";
 import { AwaitPage } from "../../ui/Await";
 import { Badge } from "../../ui/Badge";
 import { duration, sentence } from "../../ui/format";
-import { Card, Empty, Facts, Notice, Page } from "../../ui/layout";
+import { Facts, Notice, Page } from "../../ui/layout";
 import { Decisions } from "./Decisions";
 import { Events } from "./Events";
-import { perSecond, useHistory } from "./history";
+import { Forecast } from "./Forecast";
 
-const PAST_MS = 3_600_000;
 /** The pool of the nodes themselves has no jobs, and so no history. */
 const NODES = "bravod";
 
@@ -42,52 +40,12 @@ export function Pool({ id }: { id: string }) {
                             }}
                         />
                     </div>
-                    <Forecast pool={pool} events={events.data?.events ?? []} />
+                    <Forecast pool={pool} hasJobs={id !== NODES} events={events.data?.events ?? []} />
                     {id !== NODES && <Events type={id} loaded={events} />}
                     <Decisions pool={pool} />
                 </Page>
             )}
         </AwaitPage>
-    );
-}
-
-function Forecast({
-    pool: { agent_type, forecast, current },
-    events,
-}: {
-    pool: ScalingAnswer;
-    events: ScalingEventAnswer[];
-}) {
-    const history = useHistory(agent_type === NODES || current == null ? undefined : agent_type);
-    // Jobs a second times the seconds that each takes is the number of agents that they keep busy.
-    const seconds = (history?.service_ms ?? 0) / 1_000;
-    const came = history && seconds ? perSecond(history, PAST_MS).map(([at, rate]): Point => [at, rate * seconds]) : [];
-    const ahead = (field: Exclude<keyof ForecastPointAnswer, "at" | "factor">) =>
-        forecast.points.map((point): Point => [Date.parse(point.at), point[field]]);
-    return (
-        <Card
-            title="Load and forecast"
-            note={`In agents' worth of jobs: the last hour, and the next ${duration(forecast.horizon_ms)}.`}
-        >
-            {came.length + forecast.points.length ? (
-                <Chart
-                    height={260}
-                    periods={events.map(({ name, factor, from, until }) => ({
-                        name: `${name}, ${factor} ×`,
-                        from: Date.parse(from),
-                        to: Date.parse(until),
-                    }))}
-                    series={[
-                        { name: "Arrived", tone: "idle", points: came },
-                        { name: "Median", tone: "busy", points: ahead("p50"), isDashed: true },
-                        { name: "90th percentile", tone: "busy", points: ahead("p90"), floor: ahead("p50") },
-                        { name: "Agents needed", tone: "good", points: ahead("agents"), isDashed: true },
-                    ]}
-                />
-            ) : (
-                <Empty>There is no forecast yet.</Empty>
-            )}
-        </Card>
     );
 }
 

@@ -38,7 +38,8 @@ export function Holdups({ workflow, whys }: { workflow: WorkflowAnswer; whys: Wh
 }
 
 /** What follows the task's name in a sentence. */
-function waits({ detail }: TaskWhy): string {
+function waits({ detail, reason, signal, task_id }: TaskWhy): string {
+    if (reason === "approval" && signal === task_id) return "waits for an approval";
     return detail.startsWith("it waits ") ? detail.slice("it ".length) : `waits: ${detail}`;
 }
 

@@ -28,18 +28,27 @@ function useFirst(tasks: TaskAnswer[]) {
 
 const taskLink = ({ id }: TaskAnswer) => <a href={hrefWith({ task: id })}>{id}</a>;
 
-export function TaskTimeline({ tasks, whys }: Props) {
-    const start = (task: TaskAnswer) => Date.parse(task.started_at ?? "");
-    const [begun, more] = useFirst(tasks.filter((task) => task.started_at).sort((a, b) => start(a) - start(b)));
-    const spans = begun.map((task): Span => ({
-        id: task.id,
-        label: taskLink(task),
-        from: start(task),
-        to: task.finished_at ? Date.parse(task.finished_at) : undefined,
-        tone: standing(task, whys).tone,
-        state: task.attempt > 1 ? `${task.state}, attempt ${task.attempt}` : task.state,
-        detail: task.error && <ErrorLine text={task.error} />,
-    }));
+export function TaskTimeline({ tasks, whys, since }: Props & { since: string }) {
+    const ends = new Map(tasks.map(({ id, finished_at }) => [id, Date.parse(finished_at ?? since)]));
+    // A task that waits for a worker has not started, and may be the very one that holds everything up.
+    const start = ({ started_at, depends_on }: TaskAnswer) =>
+        started_at ? Date.parse(started_at) : Math.max(Date.parse(since), ...depends_on.map((id) => ends.get(id) ?? 0));
+    const [begun, more] = useFirst(
+        tasks.filter((task) => task.started_at ?? task.state === "ready").sort((a, b) => start(a) - start(b)),
+    );
+    const spans = begun.map((task): Span => {
+        const { tone, text } = standing(task, whys);
+        const state = whys.has(task.id) ? text.charAt(0).toLowerCase() + text.slice(1) : task.state;
+        return {
+            id: task.id,
+            label: taskLink(task),
+            from: start(task),
+            to: task.finished_at ? Date.parse(task.finished_at) : undefined,
+            tone,
+            state: task.attempt > 1 ? `${state}, attempt ${task.attempt}` : state,
+            detail: task.error && <ErrorLine text={task.error} />,
+        };
+    });
     return spans.length ? (
         <>
             <Timeline spans={spans} />

@@ -93,7 +93,7 @@ function Shown({ workflow }: { workflow: WorkflowAnswer }) {
                 {show === "table" ? (
                     <TaskTable tasks={tasks} whys={whys} />
                 ) : (
-                    <TaskTimeline tasks={tasks} whys={whys} />
+                    <TaskTimeline tasks={tasks} whys={whys} since={workflow.started_at} />
                 )}
             </Card>
             {workflow.input != null && (

@@ -35,7 +35,7 @@ export function Workflows() {
                             name: "filter",
                             label: "Filter",
                             isWide: true,
-                            placeholder: "attributes.customer = acme and name ~ order",
+                            placeholder: "attributes.customer = acme",
                         },
                     ]}
                 />
