@@ -4,7 +4,7 @@ set -euo pipefail
 name=bravo-$VERSION-linux-$ARCH
 folder=$WORK/archives/$name
 install -D -t "$folder" "$WORK"/bin/*
-install -m 0644 -t "$folder" deploy/archives/README.md deploy/bravod.toml LICENSE "$WORK/THIRD-PARTY-LICENSES"
+install -m 0644 -t "$folder" deploy/archives/README.md deploy/bravod.toml LICENSE "$WORK"/{THIRD-PARTY-LICENSES,bravo.cdx.json}
 install -D -m 0644 -t "$folder/systemd" deploy/systemd/*
 install -D -m 0644 -t "$folder/prometheus" deploy/prometheus/*.yml
 install -D -m 0644 -t "$folder/grafana" deploy/grafana/bravo.json

@@ -9,7 +9,7 @@ fi
 source=$WORK/debian/source
 mkdir -p "$source"
 cp -r deploy/debian "$source/debian"
-cp -r deploy/{grafana,prometheus,systemd} deploy/bravod.toml docs "$WORK/bin" "$WORK/THIRD-PARTY-LICENSES" "$source"
+cp -r deploy/{grafana,prometheus,systemd} deploy/bravod.toml docs "$WORK"/{bin,THIRD-PARTY-LICENSES,bravo.cdx.json} "$source"
 cp deploy/systemd/bravod.service "$source/debian/bravo.bravod.service"
 cp deploy/systemd/bravo.sysusers.conf "$source/debian/bravo.sysusers"
 cat > "$source/debian/changelog" << END

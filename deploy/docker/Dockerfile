@@ -3,7 +3,7 @@
 # With binaries that are there already, deploy/docker/make.sh gives the folder `files`, and nothing is built.
 FROM rust:1.91-bookworm AS build
 WORKDIR /src
-RUN apt-get update && apt-get install --yes --no-install-recommends busybox-static ca-certificates python3
+RUN apt-get update && apt-get install --yes --no-install-recommends busybox-static ca-certificates python3 python3-venv
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \

@@ -3,7 +3,8 @@
 # owner the image sets.
 #
 # The programs with the libraries that they need, the authorities that webhooks and a cold tier of S3 trust, and busybox for
-# `bravo worker --exec` and the scripts of the Helm chart. Needs Debian's busybox-static and ca-certificates.
+# `bravo worker --exec` and the scripts of the Helm chart. Needs Debian's busybox-static and ca-certificates;
+# scripts/package/sbom.py lists the packages that files are taken from.
 set -eu
 binaries=$1 root=$3/system
 umask 022
@@ -30,6 +31,8 @@ printf 'root:x:0:0::/:/bin/sh\nbravo:x:7700:7700::/var/lib/bravo:/bin/sh\n' > "$
 printf 'root:x:0:\nbravo:x:7700:\n' > "$root/etc/group"
 
 install -D -m 0644 -t "$root/usr/share/doc/bravo" LICENSE "$2"
+mkdir "$root/usr/share/bravo"
+scripts/package/sbom.sh image "$binaries/bravod" > "$root/usr/share/bravo/bravo.cdx.json"
 for package in busybox-static libc6 libgcc-s1; do
     install -D -m 0644 -t "$root/usr/share/doc/$package" "/usr/share/doc/$package/copyright"
 done

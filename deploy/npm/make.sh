@@ -7,7 +7,7 @@ if [ "$ARCH" != x86_64 ]; then
     exit
 fi
 source=$WORK/npm
-cp deploy/npm/package.json deploy/npm/README.md LICENSE "$WORK/THIRD-PARTY-LICENSES" "$source"
+cp deploy/npm/package.json deploy/npm/README.md LICENSE "$WORK"/{THIRD-PARTY-LICENSES,bravo.cdx.json} "$source"
 install -D -t "$source/bin" "$WORK/bin/bravod" "$WORK/bin/bravo"
 cd "$source"
 npm pkg set "version=$VERSION"
@@ -15,6 +15,8 @@ npm pack --silent --pack-destination "$OUT" > log
 cd "$OLDPWD/client/typescript"
 mkdir "$source/library"
 cp -r src ./*.json README.md ../../LICENSE "$source/library"
+../../scripts/package/sbom.sh typescript > "$source/library/bravo.cdx.json"
 cd "$source/library"
+npm pkg set 'files[]=bravo.cdx.json'
 npm ci --silent --no-audit --no-fund
 npm pack --silent --pack-destination "$OUT" > log

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds the programs as packages have them, and prints the folder that has them: build.sh TARGET_DIR ARCH GLIBC. They run with that
 # version of the C library and with later ones, whichever this machine has: zig links them, which comes from PyPI.
+# The same commit and version of Rust give the same bytes, wherever and whenever: twice.sh checks it.
 set -euo pipefail
 tools="cargo-zigbuild==0.24.1 ziglang==0.17.1"
 venv=$1/zig
@@ -12,7 +13,23 @@ if [ "$(cat "$venv/tools" 2> /dev/null)" != "$tools" ]; then
 fi
 triple=${2/arm64/aarch64}-unknown-linux-gnu
 rust=$("$(dirname "$0")/../rust-for.sh" "$triple")
+PATH=$rust:$venv/bin:$PATH
+
+# Messages for panics have the paths of their sources: of crates, of generated code, and of the standard library where its source is
+# installed. The last map that fits counts. The folder of a registry is there once something was fetched.
+cargo fetch --locked --target "$triple" >&2
+maps=("$(pwd -P)=/bravo" "$1=/target")
+maps+=("$(rustc --print sysroot)/lib/rustlib/src/rust=/rustc/$(rustc -vV | sed -n 's/^commit-hash: //p')")
+for registry in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*; do maps+=("$registry=/crates"); done
+read -ra flags <<< "${RUSTFLAGS:-}"
+flags+=("${maps[@]/#/--remap-path-prefix=}")
+CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}")
+CFLAGS="${CFLAGS:-} $(printf '%q ' "${maps[@]/#/-ffile-prefix-map=}")"
+export CARGO_ENCODED_RUSTFLAGS CFLAGS CC_SHELL_ESCAPED_FLAGS=1
+# mimalloc has the time at which it was compiled. That of the commit would not do: cargo compiles nothing again for another one.
+export SOURCE_DATE_EPOCH=0
+
 # Stripped by the linker, since `strip` knows the programs of its own machine alone.
-PATH=$rust:$venv/bin:$PATH CARGO_PROFILE_DIST_STRIP=symbols \
+CARGO_PROFILE_DIST_STRIP=symbols \
     cargo zigbuild --profile dist --locked -p bravo-daemon -p bravo-client --bins --target "$triple.$3" >&2
 echo "$1/$triple/dist"

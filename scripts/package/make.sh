@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Makes the packages of Bravo from this checkout: the same bytes from the same commit and binaries (but for an id
-# that buildah gives the image).
+# Makes the packages of Bravo from this checkout: the same bytes from the same commit and tools, which twice.sh checks.
 #
 #   scripts/package/make.sh [--arch ARCH] [--glibc VERSION] [--binaries DIR] [--out DIR] [--quick] [KIND]...
 #
@@ -52,6 +51,7 @@ GLIBC=$(readelf --version-info "$WORK"/bin/* | grep -o 'GLIBC_[0-9.]*' | sort --
 echo "Bravo $VERSION for $ARCH, with glibc $GLIBC or later"
 
 python3 scripts/package/licenses.py > "$WORK/THIRD-PARTY-LICENSES"
+scripts/package/sbom.sh programs "$WORK/bin/bravod" > "$WORK/bravo.cdx.json"
 making=()
 for kind in "${kinds[@]}"; do
     mkdir "$WORK/$kind"

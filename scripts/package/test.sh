@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Makes the packages from binaries that are there, installs each as a stranger would, and does a first job with it.
+# Makes the packages from binaries that are there, installs each as a stranger would, checks its bill of materials, and does a first
+# job with it.
 #
 #   scripts/package/test.sh [--binaries DIR] [KIND]...
 #
@@ -57,6 +58,7 @@ wait
 for kind in "${kinds[@]}"; do
     mkdir "$folder/$kind"
     "install_$kind" "$folder/$kind"
+    "sbom_$kind" "$folder/$kind"
     began=$EPOCHREALTIME
     "use_$kind" "$folder/$kind"
     ms=$(((${EPOCHREALTIME/./} - ${began/./}) / 1000))

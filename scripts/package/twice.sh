@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Makes the packages of the last commit twice and compares them: in two folders, one after the other, with another home of cargo,
+# umask and time zone. Arguments go to make.sh, with full paths. That is two whole builds, unless --binaries leaves them out.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+unset CARGO_TARGET_DIR SOURCE_DATE_EPOCH
+folder=$(mktemp -d)
+trap 'echo "both checkouts stay in $folder" >&2' EXIT
+first=$folder/first second=$folder/the/second-one
+# The same crates by another path, so that they are not fetched again.
+ln -s "${CARGO_HOME:-$HOME/.cargo}" "$folder/cargo"
+
+make_in() {
+    git clone --quiet . "$1"
+    "$1/scripts/package/make.sh" "${@:2}"
+}
+(umask 022 && TZ=UTC0 make_in "$first" "$@")
+(umask 077 && TZ=EAST-13 CARGO_HOME=$folder/cargo make_in "$second" "$@")
+
+if ! diff {"$first","$second"}/target/packages/SHA256SUMS; then
+    echo "these packages differ" >&2
+    exit 1
+fi
+cat "$first/target/packages/SHA256SUMS"
+echo "the same bytes twice"
+trap - EXIT
+rm -rf "$folder"
