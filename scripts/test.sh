@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Passes all tests: units, the model's judge over 10,000 random histories, storage, the client, the
 # gateway over sockets, a cluster in one process, the examples in the docs, and real processes that are
-# broken on purpose (docs/faults.md, the short form), the REST interface against its description, the libraries for
+# broken on purpose (docs/reliability.md, the short form), the REST interface against its description, the libraries for
 # Python and TypeScript, the dashboard, the packages, and what deploy/ has for Kubernetes, nginx and k6. Needs a Rust toolchain
 # and Python; what needs more (Node 20 with npm, and what scripts/tools.sh installs) is left out without it. As root on Debian it
 # installs what the faults and the REST interface's tests need, and as anybody else it leaves out those that need them or

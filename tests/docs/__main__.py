@@ -1,4 +1,4 @@
-"""Holds the pages to what there is: links, anchors, the table of contents, limits, reasons, and commands.
+"""Holds the pages to what there is: links, anchors, the table of contents, limits, reasons, tests, and commands.
 
     PYTHONPATH=tests/promises python3 tests/docs [PAGE...]
 
@@ -18,6 +18,7 @@ import commands
 import links
 import pictures
 import played
+import proofs
 import reference
 import typed
 
@@ -64,6 +65,7 @@ def main() -> int:
     wrong = [f"{line}: there is no such page" for line in missing_pages()]
     wrong += [f"docs/SUMMARY.md: {what}" for what in links.left_out(ROOT / "docs/SUMMARY.md")]
     wrong += reference.broken(ROOT)
+    wrong += proofs.missing(ROOT)
     listed_pages = listed("ls-files", "--cached", "--others", "--exclude-standard", "*.md")
     pages = [ROOT / name for name in listed_pages if (ROOT / name).exists()]
     for page in pages:

@@ -1,4 +1,4 @@
-//! Real `bravod` processes, broken on purpose. docs/faults.md tells what each case is for.
+//! Real `bravod` processes, broken on purpose. docs/reliability.md tells what each case is for.
 
 #![allow(clippy::unwrap_used, reason = "a test ends where it cannot go on")]
 
