@@ -11,8 +11,7 @@ buildah() { command buildah --root "$WORK/docker/root" --runroot "$WORK/docker/r
 image=localhost/bravo:$VERSION
 buildah build --quiet --format docker --timestamp "$SOURCE_DATE_EPOCH" --build-context "files=$WORK/docker/files" \
     --file deploy/docker/Dockerfile --tag "$image" deploy/docker > "$WORK/docker/id"
-file=$OUT/bravo-$VERSION-image-$ARCH.tar
-rm -f "$file"
+file=$WORK/docker/image.tar
 buildah push --quiet "$image" "docker-archive:$file:bravo:$VERSION"
-gzip --force --no-name "-${BRAVO_QUICK:-9}" "$file"
+python3 deploy/docker/repack.py "$file" | gzip --no-name "-${BRAVO_QUICK:-9}" > "$OUT/bravo-$VERSION-image-$ARCH.tar.gz"
 chmod -R u+w "$WORK/docker" && rm -rf "$WORK/docker/root" "$WORK/docker/run"

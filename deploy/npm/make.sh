@@ -6,12 +6,17 @@ if [ "$ARCH" != x86_64 ]; then
     echo "left out: the npm package, which is for x86_64, and the binaries are for $ARCH"
     exit
 fi
+pack() {
+    # npm keeps the modes of files, which come from the umask of the checkout.
+    chmod -R a+rX .
+    npm pack --silent --pack-destination "$OUT" > log
+}
 source=$WORK/npm
 cp deploy/npm/package.json deploy/npm/README.md LICENSE "$WORK"/{THIRD-PARTY-LICENSES,bravo.cdx.json} "$source"
 install -D -t "$source/bin" "$WORK/bin/bravod" "$WORK/bin/bravo"
 cd "$source"
 npm pkg set "version=$VERSION"
-npm pack --silent --pack-destination "$OUT" > log
+pack
 cd "$OLDPWD/client/typescript"
 mkdir "$source/library"
 cp -r src ./*.json README.md ../../LICENSE "$source/library"
@@ -19,4 +24,4 @@ cp -r src ./*.json README.md ../../LICENSE "$source/library"
 cd "$source/library"
 npm pkg set 'files[]=bravo.cdx.json'
 npm ci --silent --no-audit --no-fund
-npm pack --silent --pack-destination "$OUT" > log
+pack
