@@ -75,8 +75,13 @@ impl Run {
         let job = self.end().await?;
         match proto::JobState::from(job.state.0) {
             proto::JobState::Succeeded => {
-                let data = job.result.map_or_else(|| "null".into(), |result| result.0);
-                let mut result = proto::Payload { data, json: true };
+                let json = |data| proto::Payload { data, json: true };
+                let result = match job.result_base64 {
+                    // What a plain handler gave as bytes comes as it is over gRPC.
+                    Some(_) => self.client.job(&self.id).await?.result,
+                    None => job.result.map(|result| json(result.0)),
+                };
+                let mut result = result.unwrap_or_else(|| json("null".into()));
                 self.client.make_whole(&job.project_id, job.workflow_id.is_some(), &mut result).await?;
                 parsed(&result).map_err(RunError::Unexpected)
             }

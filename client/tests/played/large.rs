@@ -44,6 +44,16 @@ async fn plain_jobs_take_and_give_json_and_bytes_of_any_size() {
 }
 
 #[tokio::test]
+async fn a_handle_gives_a_result_in_bytes_whether_it_is_small_or_large() {
+    let cluster = TestCluster::start().await.unwrap();
+    let _worker = plain(&cluster, |job| Ok(Output::bytes(vec![0xff; job.json::<usize>()?])));
+    for bytes in [3, 2 << 20] {
+        let run = cluster.client().start("plain", &bytes).await.unwrap();
+        assert!(within(run.result::<Vec<u8>>()).await.unwrap() == vec![0xff; bytes], "{bytes} bytes");
+    }
+}
+
+#[tokio::test]
 async fn a_producer_and_lines_take_payloads_above_the_size_of_a_batch() {
     let cluster = TestCluster::start().await.unwrap();
     let (client, text) = (cluster.client(), "x".repeat(4_300_000));
