@@ -44,7 +44,8 @@ fn save(folder: &Path, file: &str, text: &str) {
 async fn python_and_typescript_go_to_the_workers_of_their_libraries() {
     let (cluster, folder) = (TestCluster::start().await.unwrap(), folder("scripts").await);
     let npx = "npx --no -- bravo-queue";
-    for (file, command) in [("a.py", "python3 -m bravo_queue"), ("a.js", npx), ("a.mjs", npx), ("a.ts", npx)] {
+    let scripts = ["a.js", "a.mjs", "a.ts", "a.mts"].map(|file| (file, npx));
+    for (file, command) in scripts.into_iter().chain([("a.py", "python3 -m bravo_queue")]) {
         save(&folder, file, "");
         let (code, stdout, stderr) = finish(dev(&folder, cluster.url(), file)).await;
         assert_eq!((code, stdout), (0, format!("{command} --reload {file} {} secret\n", cluster.url())), "{stderr}");

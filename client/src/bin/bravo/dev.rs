@@ -24,7 +24,7 @@ const KILL_AFTER: Duration = Duration::from_secs(3);
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The program with the tasks: a .py, .js, .mjs or .ts file, or the Cargo.toml of a worker
+    /// The program with the tasks: a .py, .js, .mjs, .ts or .mts file, or the Cargo.toml of a worker
     file: PathBuf,
 }
 
@@ -37,10 +37,10 @@ pub(crate) async fn run(Args { file }: Args, global: &Global) -> Result<(), Fail
         _ if is_rust => ("cargo", &["run", "--manifest-path"]),
         Some("py") => ("python3", &["-m", "bravo_queue", "--reload"]),
         // Without `--`, npx takes `--reload` for an option of its own.
-        Some("js" | "mjs" | "ts") => ("npx", &["--no", "--", "bravo-queue", "--reload"]),
+        Some("js" | "mjs" | "ts" | "mts") => ("npx", &["--no", "--", "bravo-queue", "--reload"]),
         _ => {
             return Err(Failure::Usage(format!(
-                "{} is no .py, .js, .mjs or .ts file, and no Cargo.toml",
+                "{} is no .py, .js, .mjs, .ts or .mts file, and no Cargo.toml",
                 file.display()
             )));
         }
