@@ -1,10 +1,14 @@
 //! Runs over REST and gRPC: journals, waits, children, questions.
 
+use std::time::Duration;
+
 use bravo_api::proto;
 use bravo_api::proto::runs_client::RunsClient;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use crate::access::key;
+use crate::events::Stream;
 use crate::grpc::channel;
 use crate::harness::{call_at, get, nodes, post};
 
@@ -56,7 +60,8 @@ async fn a_run_goes_on_with_what_it_has_done_after_it_waited_for_a_person() {
         park(&job, json!([{"key": "ask:ok", "signal": "ok", "delay_ms": 600_000, "question": question}])).await;
     assert_eq!((&parked["parked"], &parked["lease_expires_at"]), (&json!(true), &Value::Null));
     assert_eq!(get(&format!("/api/v1/jobs/{id}")).await.ok()["state"], "blocked");
-    assert_eq!(get(&format!("/api/v1/jobs/{id}/why")).await.ok()["reason"], "answer");
+    let why = get(&format!("/api/v1/jobs/{id}/why")).await.ok();
+    assert_eq!((&why["reason"], &why["detail"]), (&json!("answer"), &json!(r#"it waits for the answer to "ok""#)));
     let open = get("/api/v1/questions?project_id=runs").await.ok();
     let asked = open["questions"].as_array().unwrap().iter().find(|asked| asked["job_id"] == id.as_str()).unwrap();
     assert_eq!(
@@ -78,6 +83,35 @@ async fn a_run_goes_on_with_what_it_has_done_after_it_waited_for_a_person() {
     let ack = json!({"acks": [under(&job, json!({"result": 7}))]}).to_string();
     post("/api/v1/jobs/ack", ack).await.ok();
     assert_eq!(write(&job, json!([{"key": "late"}])).await["code"], "lease_lost");
+}
+
+#[tokio::test]
+async fn a_question_is_an_event_and_its_answer_is_in_the_audit_log() {
+    let mut events = Stream::at(nodes()[0], "/api/v1/events?queue=noted-runs", None).await;
+    let (id, job) = leased("noted-runs").await;
+    park(&job, json!([{"key": "ask:ok", "signal": "ok", "question": {}}])).await;
+    let mut told = Vec::new();
+    for _ in 0..4 {
+        let event = events.next().await;
+        assert_eq!(event.data["job_id"], id.as_str());
+        told.push((event.name, event.data["question"].as_str().map(str::to_owned)));
+    }
+    assert_eq!(told[2..], [("question.asked".into(), Some("ok".into())), ("job.parked".into(), None)]);
+
+    let key = key(None, &["admin"]).await;
+    let path = format!("/api/v1/jobs/{id}/signals/ok");
+    call_at(nodes()[0], Method::POST, &path, &[("x-api-key", &key)], "true").await.ok();
+    let log = format!("/api/v1/audit?actor=key:{}", key.split('_').nth(1).unwrap());
+    let noted = tokio::time::timeout(Duration::from_secs(60), async {
+        loop {
+            match get(&log).await.ok()["entries"].get(0) {
+                Some(entry) => break entry.clone(),
+                None => tokio::time::sleep(Duration::from_millis(50)).await,
+            }
+        }
+    });
+    let noted = noted.await.expect("the answer is noted");
+    assert_eq!((&noted["action"], &noted["target"]), (&json!("run.answer"), &json!(format!("{id} ok"))));
 }
 
 #[tokio::test]

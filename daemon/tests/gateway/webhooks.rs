@@ -143,6 +143,18 @@ async fn a_receiver_that_refuses_first_gets_the_same_event_again() {
     }
 }
 
+#[tokio::test]
+async fn a_receiver_hears_of_a_question() {
+    let receiver = Receiver::start(&[], Duration::ZERO).await;
+    let made = hook("h", "wh-asked", json!({"url": receiver.url, "events": ["question.asked"]})).await;
+    enqueue("wh-asked", "wh-asked", 1).await;
+    let (id, job) = crate::runs::next("wh-asked").await;
+    crate::runs::park(&job, json!([{"key": "ask:ok", "signal": "ok", "question": {}}])).await;
+    let told = receiver.until(1).await[0].verified(made.json()["secret"].as_str().unwrap());
+    assert_eq!(told["type"], "question.asked");
+    assert_eq!((&told["data"]["job_id"], &told["data"]["question"]), (&json!(id), &json!("ok")));
+}
+
 async fn call_metrics() -> String {
     let mut text = String::new();
     for node in nodes() {

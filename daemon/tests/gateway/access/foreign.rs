@@ -47,6 +47,16 @@ async fn an_object_of_another_project_answers_exactly_like_an_absent_one() {
         pairs.push((method, of_job(&job, rest), of_job(&job_absent, rest), job.clone(), job_absent.clone(), "".into()));
     }
     for (method, rest, body) in [
+        (Method::GET, "/journal", ""),
+        (Method::POST, "/signals/go", "1"),
+        (Method::POST, "/retry", r#"{"from": "k"}"#),
+        (Method::POST, "/children", r#"{"lease_token": 1, "jobs": [{"key": "k", "job": {"queue": "foreign"}}]}"#),
+        (Method::POST, "/stream", r#"{"lease_token": 1, "events": [{"step": "k", "data": 1}]}"#),
+    ] {
+        let (there, absent) = (of_job(&job, rest), of_job(&job_absent, rest));
+        pairs.push((method, there, absent, job.clone(), job_absent.clone(), body.into()));
+    }
+    for (method, rest, body) in [
         (Method::GET, "", String::new()),
         (Method::GET, "/events", String::new()),
         (Method::POST, "/cancel", String::new()),
