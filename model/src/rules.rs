@@ -11,7 +11,7 @@
 //! | 3 | expressions compare what has an order and keep whole numbers; inputs that are none; lost leases and retries leave progress; webhooks may have two secrets, and try for three days |
 //! | 4 | runs, see [`crate::run`]; unique keys that hold while their jobs are kept |
 //! | 5 | attributes to search by, metadata of workflows, bulk actions; children are in their parent's trace; events that scaling expects; schedules remember their runs and start more when asked; workflows are retried from a task |
-//! | 6 | projects are placed on partitions |
+//! | 6 | runs clean up when their workflow stops them, and go on when it is retried; projects are placed on partitions |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -51,6 +51,9 @@ pub const ATTRIBUTES: u32 = 5;
 pub(crate) const SCHEDULE_HISTORY: u32 = 5;
 /// From these rules on events may be announced to scaling.
 pub const SCALING_EVENTS: u32 = 5;
+
+/// From these rules on a run that is a task cleans up when its workflow stops it, and goes on when that is retried.
+pub(crate) const RUNS_AS_TASKS: u32 = 6;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from bravo_queue import App, BravoError, RunFailed, ask, sleep, wait_for
+from bravo_queue import App, BravoError, Cancelled, Fail, RunFailed, ask, sleep, wait_for
 from working import asked, working
 
 pytestmark = pytest.mark.anyio
@@ -154,6 +154,55 @@ async def test_a_cancel_goes_down_to_a_workflow_at_a_real_node(server: str) -> N
         while not any(workflow["name"] == "watch" for workflow in cancelled):
             await asyncio.sleep(0.02)
             cancelled = (await app._cluster().call("GET", "/api/v1/workflows?status=cancelled"))["workflows"]
+
+
+async def test_a_retried_workflow_repeats_of_its_run_only_the_child_that_failed(server: str) -> None:
+    app = App(server)
+    calls: list[str] = []
+
+    @app.task
+    async def pour(what: str) -> str:
+        calls.append(what)
+        if calls == ["water", "tea", "milk"]:
+            raise Fail("no milk")
+        return what
+
+    @app.task
+    async def breakfast() -> list[str]:
+        return [await pour("water"), await pour.run("tea"), await pour.run("milk")]
+
+    async with working(app):
+        workflow = await app.workflow(
+            "morning", tasks=[{"id": "meal", "queue": "breakfast", "max_attempts": 1}]
+        ).start()
+        with pytest.raises(RunFailed, match="no milk"):
+            await workflow.result()
+        await app._cluster().call("POST", f"/api/v1/workflows/{workflow.id}/retry")
+        assert await workflow.result() == {"meal": ["water", "tea", "milk"]}
+    assert calls == ["water", "tea", "milk", "milk"]
+
+
+async def test_a_run_that_waits_cleans_up_when_its_workflow_is_cancelled(server: str) -> None:
+    app = App(server)
+    is_tidy = asyncio.Event()
+
+    @app.task
+    async def tidy() -> None:
+        is_tidy.set()
+
+    @app.task(cleans_up=True)
+    async def party() -> None:
+        try:
+            await ask("more music")
+        except Cancelled:
+            await tidy()
+            raise
+
+    async with working(app):
+        workflow = await app.workflow("evening", tasks=[{"id": "party", "queue": "party"}]).start()
+        await asked(app, "more music")
+        await workflow.cancel()
+        await is_tidy.wait()
 
 
 async def test_a_workflow_takes_signals_and_a_cancel_by_its_handle(server: str) -> None:

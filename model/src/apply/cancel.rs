@@ -13,6 +13,7 @@ impl State<'_> {
         };
         match old.state {
             JobState::Blocked | JobState::Scheduled | JobState::Ready if self.cleans_up(&old) => {
+                self.wake_to_clean_up(&old);
                 Ok(Reply::State(self.job(seq).map_or(old.state, |job| job.state)))
             }
             JobState::Blocked | JobState::Scheduled | JobState::Ready => {

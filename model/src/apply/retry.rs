@@ -68,7 +68,7 @@ impl State<'_> {
         Reply::Swept { done, more: done > 0 && self.rows().first(&from, &to).is_some() }
     }
 
-    fn put_back(&mut self, old: &Job) -> JobState {
+    pub(super) fn put_back(&mut self, old: &Job) -> JobState {
         let now = self.now();
         let mut new = old.clone();
         new.max_attempts = old.attempt.saturating_add(old.keeping.attempts_granted);

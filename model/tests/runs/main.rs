@@ -4,6 +4,7 @@
 //! `BRAVO_HISTORIES` says how many there are.
 
 mod reference;
+mod tasks;
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use bravo_model::run::{self, Journal, NewChild, NewEntry, NewWait, Park, Spawn, 
 use bravo_model::workflow::{Action, NewTask, NewWorkflow, Plan};
 use bravo_model::{Envelope, JobState, Key, Name, Payload, Reply, Value, apply, invariant, view};
 use bytes::Bytes;
-use reference::{LEASE_MS, On, Reference, Status, Wait};
+use reference::{GATHER_MS, LEASE_MS, On, Reference, Status, Wait};
 
 /// Keys, each with what is said of it.
 type Entries = Vec<(String, String)>;
@@ -67,6 +68,8 @@ struct Trial {
     /// The same of those that are workflows.
     workflows: Vec<(String, u64)>,
     spawned: u64,
+    /// Keys of the children that a retry forgot.
+    forgotten: Vec<String>,
     said: Vec<String>,
 }
 
@@ -82,6 +85,7 @@ impl Trial {
             children: Vec::new(),
             workflows: Vec::new(),
             spawned: 0,
+            forgotten: Vec::new(),
             said: Vec::new(),
         };
         trial.ask(Command::Raise(Rules::newest()));
@@ -114,7 +118,7 @@ impl Trial {
     /// One step; what both sides answered where they answer the same kind of thing.
     fn step(&mut self, dice: &mut Dice) -> (Entries, Entries) {
         let is_leased = matches!(self.reference.status, Status::Leased { .. });
-        match dice.below(10) {
+        match dice.below(12) {
             0 | 1 if is_leased => self.write(dice),
             2 | 3 if is_leased => self.park(dice),
             4 if is_leased => {
@@ -137,6 +141,19 @@ impl Trial {
                 let ms = [1, 20, 60, 1_000, LEASE_MS][dice.below(5) as usize];
                 self.reference.wait(ms);
                 while matches!(self.ask(Command::Tick), Reply::Swept { more: true, .. }) {}
+                (Vec::new(), Vec::new())
+            }
+            9 => {
+                let (name, said) = (format!("q{}", dice.below(2)), dice.below(100).to_string());
+                let payload = Bytes::from(said.clone());
+                let told = self.ask(Command::Tell(Tell { seq: self.run, name: name.clone(), payload, wait: None }));
+                let is_taken = self.reference.answer(&name, &said);
+                assert_eq!(matches!(told, Reply::State(_)), is_taken, "{}", self.said.join("\n"));
+                (Vec::new(), Vec::new())
+            }
+            10 if dice.below(4) == 0 => {
+                self.cancel();
+                self.retry(dice);
                 (Vec::new(), Vec::new())
             }
             _ => {
@@ -166,13 +183,17 @@ impl Trial {
         let mut waits: Vec<Wait> = Vec::new();
         for _ in 0..1 + dice.below(4) {
             let until = (dice.below(2) == 0).then(|| self.reference.now + 30 * dice.below(4));
-            let wait = match dice.below(3) {
+            let wait = match dice.below(7) {
                 0 => Wait {
                     key: format!("t{}", dice.below(9)),
                     on: On::Time,
                     until: until.or(Some(self.reference.now + 90)),
                 },
                 1 => Wait { key: format!("w{}", dice.below(9)), on: On::Signal(format!("s{}", dice.below(2))), until },
+                2 => {
+                    let number = dice.below(6);
+                    Wait { key: format!("a{number}"), on: On::Question(format!("q{}", number % 2)), until }
+                }
                 _ if self.spawned > 0 => {
                     // The newest ones are the likeliest to be under way.
                     let child = dice.below(self.spawned).max(dice.below(self.spawned));
@@ -180,7 +201,7 @@ impl Trial {
                 }
                 _ => continue,
             };
-            if waits.iter().all(|other| other.key != wait.key) {
+            if waits.iter().all(|other| other.key != wait.key) && !self.forgotten.contains(&wait.key) {
                 waits.push(wait);
             }
         }
@@ -190,10 +211,11 @@ impl Trial {
         let new = |wait: &Wait| {
             let on = match &wait.on {
                 On::Time => run::On::Time,
-                On::Signal(name) => run::On::Signal(name.clone()),
+                On::Signal(name) | On::Question(name) => run::On::Signal(name.clone()),
                 On::Child => run::On::Child,
             };
-            NewWait { key: wait.key.clone(), on, until: wait.until.map(When::At), question: None }
+            let question = matches!(wait.on, On::Question(_)).then(run::Question::default);
+            NewWait { key: wait.key.clone(), on, until: wait.until.map(When::At), question }
         };
         let (seq, token, asked) = (self.run, self.token, waits.iter().map(new).collect());
         let park = Park { seq, token, waits: asked, cleans_up: false, knows_of_cancel: false };
@@ -272,6 +294,44 @@ impl Trial {
         self.reference.child_ended(&key, &said);
     }
 
+    /// Cancels the run. That goes down to all its children, and workers who hold any of them give up.
+    fn cancel(&mut self) {
+        let give_up = |trial: &mut Self, seq, token| {
+            let nack = Nack { seq, token, error: None, retry_in_ms: None, dead: false, released: false };
+            trial.ask(Command::Nack(vec![nack]));
+        };
+        self.ask(Command::Cancel(self.run));
+        give_up(self, self.run, self.token);
+        self.ask(Command::Tick);
+        let mut open: Vec<String> = self.workflows.drain(..).map(|(key, _)| key).collect();
+        for (key, seq, token) in std::mem::take(&mut self.children) {
+            give_up(self, seq, token);
+            open.push(key);
+        }
+        open.retain(|key| self.reference.said(key).is_none());
+        // They end in no order that is promised.
+        let ends = shown(&view::journal(&self.rows, self.run, 0, usize::MAX).0[self.reference.journal.len()..]);
+        let is_right =
+            |(key, said): &(String, String)| open.contains(key) && said.starts_with(r#"{"code":"cancelled""#);
+        assert!(ends.len() == open.len() && ends.iter().all(is_right), "{ends:?}\n{}", self.said.join("\n"));
+        self.reference.cancel(&ends);
+    }
+
+    /// A moment later, since a job that was to become ready at some time is not put back before it.
+    fn retry(&mut self, dice: &mut Dice) {
+        self.reference.now += GATHER_MS;
+        let entries = self.reference.journal.len();
+        let from = Some(dice.below(2 * entries as u64) as usize).filter(|from| *from < entries);
+        let later = self.reference.journal[from.unwrap_or(entries)..].iter().map(|(key, _)| key.clone());
+        let later: Vec<String> = later.collect();
+        self.ask(match later.first() {
+            Some(key) => Command::RetryFrom(run::Retry { seq: self.run, from: key.clone() }),
+            None => Command::Retry(self.run),
+        });
+        self.forgotten.extend(later.into_iter().filter(|key| key.starts_with('c')));
+        self.reference.retry(from);
+    }
+
     fn state(&self) -> JobState {
         match self.reference.status {
             Status::Ready => JobState::Ready,
@@ -291,6 +351,20 @@ fn shown(entries: &[run::Entry]) -> Vec<(String, String)> {
 }
 
 #[test]
+fn commands_of_runs_wait_until_all_nodes_know_them() {
+    let (seq, token) = (1, 1);
+    for command in [
+        Command::Journal(Vec::new()),
+        Command::Park(Vec::new()),
+        Command::Spawn(Box::new(Spawn { seq, token, jobs: Vec::new() })),
+        Command::Tell(Tell { seq, name: "s".into(), payload: Bytes::new(), wait: None }),
+        Command::RetryFrom(run::Retry { seq, from: "k".into() }),
+    ] {
+        assert_eq!(Envelope::rules_of(&Envelope::plain(command).encode()), Some(bravo_model::rules::RUNS));
+    }
+}
+
+#[test]
 fn runs_agree_with_the_reference() {
     let histories = std::env::var("BRAVO_HISTORIES").ok().and_then(|text| text.parse().ok()).unwrap_or(10_000);
     let mut met = BTreeMap::<JobState, u64>::new();
@@ -305,6 +379,8 @@ fn runs_agree_with_the_reference() {
             assert_eq!(shown(&journal), trial.reference.journal, "{}", told());
             let state = view::job(&trial.rows, trial.run).expect("the run is there").state;
             assert_eq!(state, trial.state(), "{}", told());
+            let open = trial.reference.waits.iter().filter(|wait| matches!(wait.on, On::Question(_))).count();
+            assert_eq!(view::questions(&trial.rows, None, &[], 100).len(), open, "{}", told());
             *met.entry(state).or_default() += 1;
             let violations = invariant::check(&trial.rows);
             assert!(violations.is_empty(), "{violations:#?}\n{}", told());

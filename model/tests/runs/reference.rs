@@ -1,7 +1,7 @@
 //! What a run is, told as simply as it can be: lists that are looked through, and no index.
 
 /// How long a run that a child woke waits for the others.
-const GATHER_MS: u64 = 50;
+pub(crate) const GATHER_MS: u64 = 50;
 /// How long a lease lasts.
 pub(crate) const LEASE_MS: u64 = 30_000;
 
@@ -17,6 +17,7 @@ pub(crate) enum Status {
 pub(crate) enum On {
     Time,
     Signal(String),
+    Question(String),
     Child,
 }
 
@@ -35,14 +36,23 @@ pub(crate) struct Reference {
     pub(crate) journal: Vec<(String, String)>,
     pub(crate) waits: Vec<Wait>,
     signals: Vec<(String, u64, String)>,
+    /// Names of the questions that it ever asked.
+    asked: Vec<String>,
 }
 
 impl Reference {
     pub(crate) fn new(now: u64) -> Self {
-        Self { now, status: Status::Ready, journal: Vec::new(), waits: Vec::new(), signals: Vec::new() }
+        Self {
+            now,
+            status: Status::Ready,
+            journal: Vec::new(),
+            waits: Vec::new(),
+            signals: Vec::new(),
+            asked: Vec::new(),
+        }
     }
 
-    fn said(&self, key: &str) -> Option<(String, String)> {
+    pub(crate) fn said(&self, key: &str) -> Option<(String, String)> {
         self.journal.iter().find(|(known, _)| known == key).cloned()
     }
 
@@ -86,9 +96,10 @@ impl Reference {
         self.waits = old;
         let (mut met, mut has_taken) = (Vec::new(), false);
         for wait in self.waits.clone() {
-            let signal = self.signals.iter().position(|(name, _, _)| wait.on == On::Signal(name.clone()));
-            let signal = signal.filter(|place| wait.until.is_none_or(|until| self.signals[*place].1 < until));
-            match signal {
+            if let On::Question(name) = &wait.on {
+                self.asked.push(name.clone());
+            }
+            match self.signal_for(&wait) {
                 Some(_) if has_taken => {}
                 Some(place) => {
                     has_taken = true;
@@ -104,6 +115,13 @@ impl Reference {
             self.prolong()
         }
         met
+    }
+
+    /// The place of the oldest signal that a wait could take, if that came in time.
+    fn signal_for(&self, wait: &Wait) -> Option<usize> {
+        let (On::Signal(name) | On::Question(name)) = &wait.on else { return None };
+        let oldest = self.signals.iter().position(|(kept, _, _)| kept == name);
+        oldest.filter(|place| wait.until.is_none_or(|until| self.signals[*place].1 < until))
     }
 
     fn over(&self, wait: &Wait) -> Option<(String, String)> {
@@ -125,6 +143,34 @@ impl Reference {
             }
             None => self.signals.push((name.to_owned(), self.now, said.to_owned())),
         }
+    }
+
+    /// Whether it is taken: by an open question that has no answer, or for one that was never asked.
+    pub(crate) fn answer(&mut self, name: &str, said: &str) -> bool {
+        match self.waits.iter().find(|wait| wait.on == On::Question(name.to_owned())).cloned() {
+            Some(wait) if self.over(&wait).is_some() || self.signal_for(&wait).is_some() => return false,
+            Some(wait) => {
+                self.end_waits(&[(wait.key, said.to_owned())]);
+                if self.status == Status::Parked {
+                    self.status = Status::Ready;
+                }
+            }
+            None if self.asked.iter().any(|asked| asked == name) => return false,
+            None => self.signals.push((name.to_owned(), self.now, said.to_owned())),
+        }
+        true
+    }
+
+    /// It waits for nothing any more, and its children end as they say.
+    pub(crate) fn cancel(&mut self, children: &[(String, String)]) {
+        self.waits.clear();
+        self.journal.extend_from_slice(children);
+    }
+
+    /// It goes on with the entries before this one, or with all.
+    pub(crate) fn retry(&mut self, from: Option<usize>) {
+        self.journal.truncate(from.unwrap_or(usize::MAX));
+        self.status = Status::Ready;
     }
 
     pub(crate) fn child_ended(&mut self, key: &str, said: &str) {

@@ -3,6 +3,7 @@
 use crate::finish::LEASE_EXPIRED;
 use crate::job::{Job, JobState};
 use crate::row;
+use crate::rules;
 use crate::run::{Child, Run};
 use crate::state::State;
 use crate::table::{self, tag};
@@ -55,23 +56,28 @@ impl State<'_> {
 
     /// Whether a job that is cancelled while it waits goes on all the same: a run that has begun and cleans up.
     pub(in crate::apply) fn cleans_up(&mut self, old: &Job) -> bool {
-        let run = if self.has_runs() { self.run_of(old.seq) } else { None };
-        let Some(mut run) = run.filter(|run| run.cleans_up) else { return false };
-        if old.cancel_requested {
-            return true;
-        }
+        self.has_runs() && self.run_of(old.seq).is_some_and(|run| run.cleans_up)
+    }
+
+    /// The same for a job that its workflow stops.
+    pub(in crate::apply) fn task_cleans_up(&mut self, job: &Job) -> bool {
+        self.rules >= rules::RUNS_AS_TASKS && !job.state.is_final() && self.cleans_up(job)
+    }
+
+    /// Has such a run hear of the cancel from its next worker.
+    pub(in crate::apply) fn wake_to_clean_up(&mut self, old: &Job) {
+        let Some(mut run) = self.run_of(old.seq).filter(|_| !old.cancel_requested) else { return };
         let asked = Job { cancel_requested: true, ..old.clone() };
         self.transition(Some(old), Some(&asked));
         if run.is_parked {
             self.wake_run(&asked, &mut run, false);
             self.put_run(old.seq, &run);
         }
-        true
     }
 
     /// Whether the clean-up of a cancelled run lost its worker, and is to have another one.
     pub(crate) fn goes_on_cleaning_up(&mut self, job: &Job) -> bool {
         let lost_worker = self.released || job.error.as_deref() == Some(LEASE_EXPIRED);
-        lost_worker && self.has_runs() && self.run_of(job.seq).is_some_and(|run| run.cleans_up)
+        lost_worker && self.cleans_up(job)
     }
 }

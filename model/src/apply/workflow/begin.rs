@@ -236,11 +236,14 @@ impl State<'_> {
             sticky_key,
             ..NewJob::new(queue.clone(), workflow.project, Payload { json: true, bytes: input })
         };
-        let seq = self.take_in(job).seq;
-        // What the one before it had said when the workflow was retried. What undoes a task begins anew, as the task did.
+        // The one before it, if the workflow was retried. What undoes a task begins anew, as the task did.
         let is_kept = self.rules >= rules::KEPT_PROGRESS && at.item != TaskRef::UNDO;
         let last = if is_kept { self.task(at).job.and_then(|last| self.job(last)) } else { None };
-        if let Some(progress @ Some(_)) = last.map(|last| last.progress)
+        let seq = match &last {
+            Some(last) if self.retry_as_task(last) => last.seq,
+            _ => self.take_in(job).seq,
+        };
+        if let Some(progress @ Some(_)) = last.filter(|last| last.seq != seq).map(|last| last.progress)
             && let Some(new) = self.job(seq)
         {
             self.transition(Some(&new), Some(&Job { progress, ..new.clone() }));

@@ -254,7 +254,7 @@ impl State<'_> {
         Some(Bytes::from(text))
     }
 
-    /// Stops all that is under way. A worker is asked, as by any cancel; the rest ends at once.
+    /// Stops all that is under way. As by any cancel, a worker is asked and a run may clean up; the rest ends at once.
     pub(super) fn stop_all(&mut self, seq: u64) {
         for key in self.keys_under(&table::by_seq(tag::RUNNING, seq), usize::MAX) {
             if let Some(at) = table::task_of(&key) {
@@ -268,6 +268,7 @@ impl State<'_> {
         if let Some(job) = task.job.and_then(|seq| self.job(seq)) {
             match job.state {
                 JobState::Leased => self.ask_to_stop(&job),
+                _ if self.task_cleans_up(&job) => self.wake_to_clean_up(&job),
                 state if !state.is_final() => self.finish(&job, job.clone(), JobState::Cancelled),
                 _ => {}
             }

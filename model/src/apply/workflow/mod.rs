@@ -32,6 +32,7 @@ use crate::Time;
 use crate::job::{Job, JobState};
 use crate::limits;
 use crate::reply::Reply;
+use crate::rules;
 use crate::state::State;
 use crate::table::{self, tag};
 use crate::workflow::{Action, Phase, Status, Task, TaskRef, TaskState};
@@ -169,12 +170,15 @@ impl State<'_> {
         }
         let job = if items { None } else { self.task(at).job.and_then(|seq| self.job(seq)) };
         let error = match &job {
+            Some(job) if self.rules >= rules::RUNS_AS_TASKS && self.has_begun(job) => "timeout",
             Some(job) if job.attempt == 0 => "timeout: no worker took its job",
             _ => "timeout",
         };
-        let held = job.filter(|job| job.state == JobState::Leased);
+        let held = job.filter(|job| job.state == JobState::Leased || self.task_cleans_up(job));
         if let Some(job) = &held {
-            self.lease_timed_out(job);
+            if job.state == JobState::Leased {
+                self.lease_timed_out(job);
+            }
             if let Some(workflow) = self.workflow(at.workflow)
                 && matches!(workflow.phase, Phase::Forward | Phase::Ending)
                 && self.ends_in_order(&workflow)

@@ -44,7 +44,10 @@ impl State<'_> {
             // A task that was too late has ended, and its worker may not have heard of it.
             let job = task.job.and_then(|job| self.job(job));
             let child = task.child.and_then(|child| self.workflow(child));
-            job.is_some_and(|job| job.state == JobState::Leased) || child.is_some_and(|child| self.still_runs(&child))
+            // A run may still clean up then, and has no worker while it waits.
+            let cleans_up = |job: &Job| self.rules >= rules::RUNS_AS_TASKS && !job.state.is_final();
+            job.is_some_and(|job| job.state == JobState::Leased || cleans_up(&job))
+                || child.is_some_and(|child| self.still_runs(&child))
         };
         let tasks = || self.keys_under(&table::by_seq(tag::TASK, workflow.seq), usize::MAX);
         workflow.running > 0 || tasks().iter().filter_map(table::task_of).any(still_runs)
@@ -184,7 +187,7 @@ impl State<'_> {
         *task = if anew { Task::default() } else { Task { items, ..self.left_of(task) } };
     }
 
-    /// What a task that is tried again goes on from: its part of the workflow, and the progress of its last job.
+    /// What a task that is tried again goes on from: its part of the workflow, and the progress or journal of its last job.
     fn left_of(&self, task: &Task) -> Task {
         let job = task.job.filter(|_| self.rules >= rules::KEPT_PROGRESS);
         Task { child: task.child, job, ..Task::default() }
