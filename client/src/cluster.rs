@@ -53,6 +53,20 @@ impl Client {
         self.call(request, Repeat::Unsent, send).await.map(drop)
     }
 
+    /// The rules that put projects on partitions.
+    pub async fn placement(&self) -> Result<proto::Placement, Error> {
+        let send = |link: crate::net::Link, request| async move { link.cluster().get_placement(request).await };
+        self.call(proto::GetPlacementRequest {}, Repeat::Always, send).await
+    }
+
+    /// Replaces these rules. They apply to new jobs and workflows; nothing is moved.
+    pub async fn put_placement(&self, request: proto::PutPlacementRequest) -> Result<proto::Placement, Error> {
+        // A repetition would not find the version that it has replaced itself.
+        let repeat = if request.version.is_some() { Repeat::Unsent } else { Repeat::Always };
+        let send = |link: crate::net::Link, request| async move { link.cluster().put_placement(request).await };
+        self.call(request, repeat, send).await
+    }
+
     /// How far an upgrade is: whether all nodes run a version whose new parts the cluster does not use yet.
     pub async fn upgrading(&self) -> Result<UpgradeAnswer, Error> {
         json(self.read("/api/v1/cluster/upgrade").await?.1).await

@@ -19,6 +19,7 @@ use crate::job::{JobState, Payload};
 use crate::key::NewKey;
 use crate::lifecycle::{Lifecycle, Rule, Stay, VersionId};
 use crate::limits;
+use crate::placement;
 use crate::queue::QueueConfig;
 use crate::quota::Quota;
 use crate::reply::KeptLease;
@@ -305,6 +306,15 @@ pub enum Command {
     },
     /// Rules 5, meta: announces, withdraws or scores events that scaling expects.
     ScalingEvents(crate::scaling_event::Change),
+    /// Rules 6, meta: replaces all placement rules.
+    PutPlacement {
+        /// The new ones; empty: none.
+        rules: Vec<placement::Rule>,
+        /// The version that they replace, if the caller says.
+        expected: Option<u64>,
+    },
+    /// Rules 6: as [`Command::Begin`], for a call whose work goes where placement rules say.
+    BeginPlaced(placement::Plan),
 }
 
 /// Leases of a queue whose limits hold at its home, for jobs that are in another partition.
@@ -637,6 +647,8 @@ mod tests {
             (68, Command::SetLinkSecret(run::LinkSecret([0; 32]))),
             (72, Command::ChangeEach(bulk::Action::Cancel, Vec::new())),
             (75, Command::ScalingEvents(crate::scaling_event::Change::Score(Vec::new()))),
+            (76, Command::PutPlacement { rules: Vec::new(), expected: None }),
+            (77, Command::BeginPlaced(placement::Plan { number: 0, partitions: Vec::new() })),
         ];
         for (number, command) in numbered {
             let bytes = Envelope::plain(command.clone()).encode();

@@ -40,6 +40,7 @@ pub mod lifecycle;
 pub mod limits;
 mod metadata;
 mod pick;
+pub mod placement;
 pub mod queue;
 pub mod quota;
 pub mod reply;

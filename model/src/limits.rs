@@ -279,6 +279,13 @@ pub const SCALING_EVENT_AHEAD_MS_MAX: u64 = 366 * 86_400_000;
 /// How long an event is kept after its end, with its score.
 pub const SCALING_EVENT_KEPT_MS: u64 = 30 * 86_400_000;
 
+/// Placement rules of a cluster.
+pub const PLACEMENT_RULES_MAX: usize = 100;
+/// Projects and patterns of all of them together.
+pub const PLACEMENT_PROJECTS_MAX: usize = 1_000;
+/// The highest weight of a partition in a rule.
+pub const PLACEMENT_WEIGHT_MAX: u32 = 1_000;
+
 /// Uses of keys that one command tells.
 pub const KEY_USES_MAX: usize = 1_000;
 /// Entries of the audit log that are kept.

@@ -106,6 +106,8 @@ pub enum Reply {
         /// The tick had it already.
         duplicate: bool,
     },
+    /// Where the first call under this key was sent.
+    Placed(crate::placement::Plan),
 }
 
 /// A lease as it was when it was given out, in whatever partition.

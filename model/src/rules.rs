@@ -54,6 +54,8 @@ pub const SCALING_EVENTS: u32 = 5;
 
 /// From these rules on a run that is a task cleans up when its workflow stops it, and goes on when that is retried.
 pub(crate) const RUNS_AS_TASKS: u32 = 6;
+/// From these rules on projects may be placed on partitions.
+pub const PLACEMENT: u32 = 6;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;
@@ -63,6 +65,8 @@ const SET_TIMETABLES: u32 = 61;
 const SET_LINK_SECRET: u32 = 68;
 /// The last command of rules 5.
 const LAST_OF_RULES_5: u32 = 75;
+/// The last command of rules 6.
+const LAST_OF_RULES_6: u32 = 77;
 
 /// The rules of one group, as they are kept there; none: the first ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,6 +126,7 @@ pub(crate) fn of_command(number: u32) -> Option<u32> {
         number if number <= SET_TIMETABLES => Some(TIMETABLES),
         number if number <= SET_LINK_SECRET => Some(RUNS),
         number if number <= LAST_OF_RULES_5 => Some(ATTRIBUTES),
+        number if number <= LAST_OF_RULES_6 => Some(PLACEMENT),
         _ => None,
     }
 }

@@ -122,6 +122,7 @@
 //! | a2 SCALING_MEMORY | h16(agent type) | [`ScalingMemory`] | meta group; until forgotten |
 //! | a3 SCALING_MEMORIES | - | `u64` how many there are | meta group; for ever |
 //! | a4 SCALING_EVENT | 14 of h16(agent type) h16(agent type, name) | [`ScalingEvent`](crate::scaling_event::ScalingEvent) | meta group; until withdrawn, or 30 days after its end |
+//! | a5 PLACEMENT | - | [`RuleSet`](crate::placement::RuleSet) | meta group; while there are rules |
 //!
 //! [`ApiKey`]: crate::key::ApiKey
 //! [`Artifact`]: crate::artifact::Artifact
@@ -279,6 +280,7 @@ pub mod tag {
     pub const SCALING_MEMORY: u8 = 0xa2;
     pub const SCALING_MEMORIES: u8 = 0xa3;
     pub const SCALING_EVENT: u8 = 0xa4;
+    pub const PLACEMENT: u8 = 0xa5;
     pub const RUN: u8 = 0xb0;
     pub const JOURNAL: u8 = 0xb1;
     pub const WAIT: u8 = 0xb2;

@@ -3,10 +3,12 @@
 //! What belongs together lives in one partition, so that keys and limits hold without any talk between partitions. Jobs
 //! with an order, concurrency or unique key live in the home partition of their queue, whichever keys they have together,
 //! and so do all jobs of a queue with a limit for the whole of it. Others go by the idempotency key that they came
-//! under, else by their workflow, and those with none go anywhere.
+//! under, else by their workflow, and those with none go anywhere. Placement rules may send elsewhere what goes by
+//! an idempotency key or anywhere; no home ever moves.
 
 use bravo_model::Name;
 use bravo_model::command::NewJob;
+use bravo_model::placement::Rule;
 
 /// A stable hash: the first eight bytes of BLAKE3 over length-prefixed parts.
 fn stable_hash(parts: &[&str]) -> u64 {
@@ -48,7 +50,17 @@ pub fn key_home(project: &str, key: &str, partitions: u16) -> u16 {
 /// first `/` share a partition: a producer that numbers its calls under a name of its own gets large
 /// entries, and its jobs leave in the order in which they came.
 pub fn idempotency_home(project: &str, key: &str, partitions: u16) -> u16 {
-    key_home(project, key.split_once('/').map_or(key, |(producer, _)| producer), partitions)
+    key_home(project, producer(key), partitions)
+}
+
+/// What the idempotency keys of one producer have in common.
+pub fn producer(key: &str) -> &str {
+    key.split_once('/').map_or(key, |(producer, _)| producer)
+}
+
+/// Where a rule sends a project's work that goes by this key, and would else go to `home`.
+pub fn placed(rule: &Rule, project: &str, key: &str, home: u16, partitions: u16) -> u16 {
+    rule.partition(home, partitions, stable_hash(&["placement", project, key]))
 }
 
 /// The partition that a job must go to; `None` if any will do.

@@ -81,6 +81,11 @@ impl Spread {
         Self { percent: percent.map(u64::from), owed: owed.collect(), turn: AtomicUsize::new(0) }
     }
 
+    /// One that sends every read to a replica.
+    pub fn all(groups: usize) -> Self {
+        Self { percent: [100; Kind::ALL.len()], ..Self::new(&config::Reads::default(), groups) }
+    }
+
     fn goes_to_replica(&self, kind: Kind, group: GroupId) -> bool {
         let percent = self.percent.get(kind as usize).copied().unwrap_or_default();
         let Some(owed) = self.owed.get(group as usize).and_then(|kinds| kinds.get(kind as usize)) else { return false };

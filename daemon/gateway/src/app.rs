@@ -33,6 +33,7 @@ use super::service::definitions::Definitions;
 use super::service::forecasts::Forecasts;
 use super::service::load::History;
 use super::service::placement::Placement;
+use super::service::placement_rules::PlacementRules;
 use super::service::quotas::Rates;
 use super::service::templates::{Catalog, Compiled};
 
@@ -78,6 +79,8 @@ pub(crate) struct App {
     pub(crate) workflow_retention_ms: u64,
     /// Which reads go to replicas.
     pub(crate) reads: Spread,
+    /// The same for projects whose placement rule sends all to replicas.
+    pub(crate) replica_reads: Spread,
     /// Metrics of the process.
     pub(crate) telemetry: Telemetry,
     /// Those of this node alone; held by whoever renders them.
@@ -110,6 +113,8 @@ pub(crate) struct App {
     pub(crate) load: parking_lot::Mutex<History>,
     /// Where jobs go that may go anywhere.
     pub(crate) placement: Placement,
+    /// Where those of some projects go instead.
+    pub(crate) placement_rules: PlacementRules,
     /// Artifacts under way.
     pub(crate) artifact_turns: Turns,
     /// Templates as this node found them last.
@@ -142,6 +147,7 @@ impl App {
             quota_rates: Rates::default(),
             workflow_retention_ms: config.workflows.retention_ms,
             reads: Spread::new(&config.reads, cluster.groups().len()),
+            replica_reads: Spread::all(cluster.groups().len()),
             allow_private: config.webhooks.allow_private,
             telemetry,
             metrics: tokio::sync::Mutex::new(OfNode::new()?),
@@ -159,6 +165,7 @@ impl App {
             forecasts: Forecasts::new(config.scaling.tick_ms),
             load: parking_lot::Mutex::default(),
             placement: Placement::default(),
+            placement_rules: PlacementRules::default(),
             artifact_turns: Turns::default(),
             templates: Catalog::default(),
             compiled: Compiled::new(config.workflows.template_cache_bytes),

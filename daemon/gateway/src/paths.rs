@@ -46,6 +46,7 @@ pub(crate) const QUEUE_PAUSE: &str = "/api/v1/queues/{queue}/pause";
 pub(crate) const QUEUE_PURGE: &str = "/api/v1/queues/{queue}/purge";
 pub(crate) const QUEUE_REDRIVE: &str = "/api/v1/queues/{queue}/redrive";
 pub(crate) const QUEUE_RESUME: &str = "/api/v1/queues/{queue}/resume";
+pub(crate) const PLACEMENT: &str = "/api/v1/placement";
 pub(crate) const QUOTAS: &str = "/api/v1/quotas";
 pub(crate) const QUOTA: &str = "/api/v1/quotas/{project_id}";
 pub(crate) const RESTORE: &str = "/api/v1/restore";

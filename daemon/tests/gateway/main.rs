@@ -21,6 +21,7 @@ mod mcp;
 mod metrics;
 mod orphans;
 mod packed;
+mod placement;
 mod rates;
 mod reads;
 mod recover;

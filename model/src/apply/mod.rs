@@ -19,6 +19,7 @@ mod lend;
 mod lifecycle;
 mod nack;
 mod pause;
+mod placement;
 mod purge;
 mod queue;
 mod quotas;
@@ -214,6 +215,8 @@ impl State<'_> {
             Command::ChangeEach(action, jobs) => self.change_each(action, &jobs),
             Command::RunSchedule { name, tick } => self.run_schedule_by_hand(&name, tick),
             Command::RetryWorkflowFrom { seq, task } => self.retry_workflow(seq, Some(&task)),
+            Command::PutPlacement { rules, expected } => self.put_placement(rules, expected),
+            Command::BeginPlaced(plan) => Ok(Reply::Placed(plan)),
         }
     }
 

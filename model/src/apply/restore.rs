@@ -15,7 +15,7 @@ use crate::template::Templates;
 use crate::txn::Key;
 
 /// Tables that are empty while nobody has used the cluster, and what is in them.
-const USED: [(u8, &str); 10] = [
+const USED: [(u8, &str); 11] = [
     (tag::JOB, "jobs"),
     (tag::WORKFLOW, "workflows"),
     (tag::SCHEDULE, "schedules"),
@@ -26,6 +26,7 @@ const USED: [(u8, &str); 10] = [
     (tag::QUOTA, "quotas"),
     (tag::SCALING, "scaling policies"),
     (tag::SCALING_EVENT, "events for scaling"),
+    (tag::PLACEMENT, "placement rules"),
 ];
 
 /// What a cluster says of itself and takes from no other.

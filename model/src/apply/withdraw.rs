@@ -24,7 +24,12 @@ impl State<'_> {
     }
 
     pub(super) fn release_key(&mut self, idempotency: &Idempotency, number: u64) -> Reply {
-        if self.kept(idempotency) == Some(Reply::Version(number)) {
+        let began_with = match self.kept(idempotency) {
+            Some(Reply::Version(number)) => Some(number),
+            Some(Reply::Placed(plan)) => Some(plan.number),
+            _ => None,
+        };
+        if began_with == Some(number) {
             self.forget_kept(&idempotency.key);
         }
         Reply::Done

@@ -12,8 +12,8 @@
 //!   artifacts    artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves, put_away,
 //!                shard_refs, stays
 //!   the clock    now, next_due
-//!   meta group   audit, cluster_number, definition, definitions, key, keys, nodes, quota, quotas, scalings,
-//!                scaling_events, scaling_memories, scaling_memory, template, templates, webhook, webhooks
+//!   meta group   audit, cluster_number, definition, definitions, key, keys, nodes, placement, quota, quotas,
+//!                scalings, scaling_events, scaling_memories, scaling_memory, template, templates, webhook, webhooks
 //!   partitions   known, subscriptions, usage
 //!   all of it    digest, is_paused, is_restoring
 //! ```
@@ -87,6 +87,11 @@ pub fn is_claimed(rows: &impl Read, queue: &Name, project: &Name, key: &str) -> 
 pub fn kept(rows: &impl Read, idempotency: &Idempotency) -> Option<Reply> {
     let kept: Kept = row::read(rows, &table::by_hash(tag::KEPT, &idempotency.key))?;
     kept.answer(idempotency, now(rows))
+}
+
+/// The placement rules, if there are any (meta group).
+pub fn placement(rows: &impl Read) -> Option<crate::placement::RuleSet> {
+    row::read(rows, &table::key(tag::PLACEMENT, &[]))
 }
 
 /// A job's record.

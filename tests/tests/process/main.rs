@@ -20,6 +20,7 @@ mod links;
 mod members;
 mod otlp;
 mod pauses;
+mod placement;
 mod power;
 mod repeats;
 mod runs;

@@ -19,6 +19,7 @@ mod guard;
 mod job;
 mod key;
 mod output;
+mod placement;
 mod question;
 mod queue;
 #[cfg(test)]
@@ -93,6 +94,8 @@ commands! {
     guard => Guard,
     /// Look at the cluster and change its members
     cluster => Cluster,
+    /// Put projects on partitions
+    placement => Placement,
     /// Watch nodes, queues, workflows, runs and scaling, and act on them
     top => Top,
     /// See how many agents there should be, set policies, and replay arrivals

@@ -354,6 +354,20 @@ impl Cluster for Service {
         Err(unused())
     }
 
+    async fn get_placement(
+        &self,
+        _: Request<proto::GetPlacementRequest>,
+    ) -> Result<Response<proto::Placement>, Status> {
+        Err(unused())
+    }
+
+    async fn put_placement(
+        &self,
+        _: Request<proto::PutPlacementRequest>,
+    ) -> Result<Response<proto::Placement>, Status> {
+        Err(unused())
+    }
+
     async fn add_member(&self, _: Request<proto::AddMemberRequest>) -> Result<Response<proto::Node>, Status> {
         Err(unused())
     }

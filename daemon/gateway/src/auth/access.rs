@@ -215,6 +215,8 @@ table! {
     "cluster.transfer" ADMIN all, [POST CLUSTER_TRANSFER], "/bravo.v1.Cluster/Transfer";
     "cluster.read_upgrade" READ all, [GET CLUSTER_UPGRADE], -;
     "cluster.upgrade" ADMIN all, [POST CLUSTER_UPGRADE], -;
+    "placement.read" READ all, [GET PLACEMENT], "/bravo.v1.Cluster/GetPlacement";
+    "placement.put" ADMIN all, [PUT PLACEMENT], "/bravo.v1.Cluster/PutPlacement";
 
     "cluster.resume" ADMIN all, [POST CLUSTER_RESUME], -;
     "cluster.backup" ADMIN all, [GET BACKUP], -;

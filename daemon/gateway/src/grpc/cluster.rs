@@ -5,7 +5,7 @@ use bravo_model::{Code, Refusal};
 use tonic::{Request, Response, Status};
 
 use super::{Api, call_of, unary};
-use crate::service::{cluster, digest};
+use crate::service::{cluster, digest, placement_rules};
 
 #[tonic::async_trait]
 impl Cluster for Api {
@@ -17,6 +17,22 @@ impl Cluster for Api {
     async fn digest(&self, request: Request<proto::DigestRequest>) -> Result<Response<proto::DigestResponse>, Status> {
         let call = call_of(&request)?;
         unary(&call, digest::compare(&self.app, &call, request.into_inner().at)).await
+    }
+
+    async fn get_placement(
+        &self,
+        request: Request<proto::GetPlacementRequest>,
+    ) -> Result<Response<proto::Placement>, Status> {
+        let call = call_of(&request)?;
+        unary(&call, placement_rules::read(&self.app, &call)).await
+    }
+
+    async fn put_placement(
+        &self,
+        request: Request<proto::PutPlacementRequest>,
+    ) -> Result<Response<proto::Placement>, Status> {
+        let call = call_of(&request)?;
+        unary(&call, placement_rules::put(&self.app, &call, request.into_inner())).await
     }
 
     async fn add_member(&self, request: Request<proto::AddMemberRequest>) -> Result<Response<proto::Node>, Status> {

@@ -21,6 +21,7 @@ use super::{digest, enter, late, leaves};
 use crate::app::App;
 use crate::call::Call;
 use crate::service;
+use crate::service::placement_rules::placing;
 
 /// Batches of one stream that are under way; the rest waits in the connection's window.
 const BATCHES_MAX: usize = 64;
@@ -72,8 +73,13 @@ fn better_prefix(app: &App, batch: &proto::EnqueueBatch) -> String {
     let project = batch.jobs.first().map_or("", |job| job.project_id.as_str());
     let project = if project.is_empty() { DEFAULT_PROJECT } else { project };
     let partitions = app.cluster.partitions();
-    let wanted = app.placement.free_partition(&app.cluster, 0);
-    let is_there = |prefix: &str| homes::key_home(project, prefix, partitions) == wanted;
+    let rules = app.placement_rules.get(&app.cluster);
+    let rule = rules.as_ref().and_then(|rules| placing(rules, project));
+    let home = |prefix: &str| homes::key_home(project, prefix, partitions);
+    let placed = |prefix: &str| rule.map(|rule| homes::placed(rule, project, prefix, home(prefix), partitions));
+    // Under a rule the batches stay where they go now. With their keys there too, each takes one command in place of two.
+    let wanted = placed(prefix).unwrap_or_else(|| app.placement.free_partition(&app.cluster, 0));
+    let is_there = |prefix: &str| home(prefix) == wanted && placed(prefix).is_none_or(|placed| placed == wanted);
     if is_there(prefix) {
         return String::new();
     }

@@ -20,6 +20,7 @@ mod node;
 pub(crate) mod openapi;
 pub(super) mod pack;
 mod pages;
+mod placement;
 mod queues;
 mod quotas;
 mod runs;
@@ -136,6 +137,7 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::CALLER, get(caller::read))
         .route(paths::KEYS, get(keys::list).post(keys::make))
         .route(paths::KEY, delete(keys::revoke))
+        .route(paths::PLACEMENT, get(placement::read).put(placement::put))
         .route(paths::QUOTAS, get(quotas::list))
         .route(paths::QUOTA, get(quotas::read).put(quotas::put).delete(quotas::delete))
         .route(paths::AUDIT, get(audit::list))

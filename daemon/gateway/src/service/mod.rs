@@ -26,6 +26,7 @@ pub(crate) mod links;
 pub(crate) mod list;
 pub(crate) mod load;
 pub(crate) mod placement;
+pub(crate) mod placement_rules;
 pub(crate) mod queues;
 pub(crate) mod quotas;
 pub(crate) mod readiness;

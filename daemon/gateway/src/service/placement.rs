@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use bravo_cluster::Cluster;
 use bravo_common::ids::partition_group;
+use bravo_model::placement::Rule;
 use parking_lot::Mutex;
 
 /// How often the load of partitions is looked at.
@@ -12,6 +13,19 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 const SMOOTHING: f64 = 0.3;
 /// A partition that applies entries for this share of the time has enough to do.
 const BUSY: f64 = 0.25;
+/// Draws for a partition that has a leader; where a rule has none such, the call waits for one.
+const DRAWS_MAX: usize = 16;
+
+/// One of a rule's partitions, drawn by their weights.
+pub(crate) fn by_weight(cluster: &Cluster, rule: &Rule) -> u16 {
+    let partitions = cluster.partitions();
+    let draw = || rule.partition(rand::random_range(0..partitions.max(1)), partitions, rand::random());
+    std::iter::repeat_with(draw).take(DRAWS_MAX).find(|partition| is_led(cluster, *partition)).unwrap_or_else(draw)
+}
+
+fn is_led(cluster: &Cluster, partition: u16) -> bool {
+    cluster.group(partition_group(partition)).is_some_and(|group| group.replica.leader().is_some())
+}
 
 /// Where this node puts jobs that may go anywhere.
 ///
@@ -45,8 +59,7 @@ impl Placement {
             let applied = (0..partitions).map(|p| group(p).map_or(Duration::ZERO, |g| g.replica.apply_time()));
             load.look(Instant::now(), applied.collect());
         }
-        let is_led = |partition: u16| group(partition).is_some_and(|group| group.replica.leader().is_some());
-        load.choose(attempt, is_led)
+        load.choose(attempt, |partition| is_led(cluster, partition))
     }
 }
 

@@ -6,7 +6,7 @@ use bravo_api::convert::reads::Freshness;
 use bravo_cluster::protocol::{Query, queries};
 use bravo_cluster::raft::replica::Replica;
 use bravo_common::ids::GroupId;
-use bravo_model::{Code, Refusal, Time};
+use bravo_model::{Code, Name, Refusal, Time};
 
 use crate::app::App;
 use crate::call::Call;
@@ -38,12 +38,26 @@ pub(crate) async fn read_shared<Q: Query>(
     query: Q,
     freshness: Freshness,
 ) -> Result<(Q::Answer, Time), Refusal> {
+    read_shared_of(app, call, (kind, call.caller.project.as_ref()), group, query, freshness).await
+}
+
+/// The same for a read that may be about one project, whose placement rule may send it to a replica.
+pub(crate) async fn read_shared_of<Q: Query>(
+    app: &Arc<App>,
+    call: &Call,
+    (kind, project): (Kind, Option<&Name>),
+    group: GroupId,
+    query: Q,
+    freshness: Freshness,
+) -> Result<(Q::Answer, Time), Refusal> {
     let Freshness::Stale { max_ms } = freshness else {
         let as_of = app.cluster.asked_at(group);
         return Ok((app.cluster.read(group, query, call.deadline).await?, as_of));
     };
     let bounds = (max_ms.unwrap_or(app.limits.max_staleness_ms), call.deadline);
-    app.cluster.read_shared(&app.reads, kind, group, query, bounds).await
+    let by_rule = |project: &Name| Some(app.placement_rules.get(&app.cluster)?.of(project.as_str())?.replica_reads);
+    let spread = if project.and_then(by_rule) == Some(true) { &app.replica_reads } else { &app.reads };
+    app.cluster.read_shared(spread, kind, group, query, bounds).await
 }
 
 /// This node's replica, once it is as fresh as asked: for what takes many small reads.

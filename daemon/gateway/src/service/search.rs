@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 
 use super::list::{Cursor, merge, within_page};
-use super::reads::{Kind, earlier, or_stale, read_shared};
+use super::reads::{Kind, earlier, or_stale, read_shared_of};
 use crate::app::App;
 use crate::call::Call;
 
@@ -50,10 +50,10 @@ pub(crate) async fn jobs(
             // Nodes of every version answer a plain list.
             let (JobsPage { jobs, next }, as_of) = if is_plain {
                 let query = queries::Jobs { filter, after, limit: limit as u32 };
-                read_shared(app, call, Kind::Analytics, group, query, freshness).await?
+                read_shared_of(app, call, (Kind::Analytics, project.as_ref()), group, query, freshness).await?
             } else {
                 let query = queries::SearchJobs(Searched { filters, now, paging: Paging { order, after, limit } });
-                read_shared(app, call, Kind::Analytics, group, query, freshness).await?
+                read_shared_of(app, call, (Kind::Analytics, project.as_ref()), group, query, freshness).await?
             };
             Ok((jobs, next, as_of))
         }
@@ -93,11 +93,13 @@ pub(crate) async fn workflows(
             if is_plain {
                 let query = queries::Workflows { filter, before: after, limit: limit as u32 };
                 let (WorkflowsPage { workflows, next }, as_of) =
-                    read_shared(app, call, Kind::WorkflowStatus, group, query, freshness).await?;
+                    read_shared_of(app, call, (Kind::WorkflowStatus, project.as_ref()), group, query, freshness)
+                        .await?;
                 return Ok((workflows.into_iter().map(|workflow| (workflow, Bytes::new())).collect(), next, as_of));
             }
             let query = queries::SearchWorkflows(Searched { filters, now, paging: Paging { order, after, limit } });
-            let (found, as_of) = read_shared(app, call, Kind::WorkflowStatus, group, query, freshness).await?;
+            let (found, as_of) =
+                read_shared_of(app, call, (Kind::WorkflowStatus, project.as_ref()), group, query, freshness).await?;
             Ok((found.workflows, found.next, as_of))
         }
     };

@@ -1,6 +1,7 @@
 //! Workflows: start, look at, switch, signal, add to, follow.
 
 mod approvals;
+mod placed;
 mod start;
 mod why;
 

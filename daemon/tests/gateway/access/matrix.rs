@@ -50,6 +50,8 @@ fn needs(operation: &str) -> Needs {
         "listScaling" | "getScaling" | "getScalingHistory" | "listWorkers" | "getCluster" | "compareDigests"
         | "getUpgrade" => WHOLE_READ,
         "putScaling" | "deleteScaling" | "putScalingHistory" => ADMIN,
+        "getPlacement" => WHOLE_READ,
+        "putPlacement" => ADMIN,
         "listScalingEvents" | "listPoolEvents" => WHOLE_READ,
         "putScalingEvent" | "deleteScalingEvent" => ADMIN,
         "putQueue" | "deleteQueue" | "pauseQueue" | "resumeQueue" | "drainQueue" | "purgeQueue" | "redriveQueue"
@@ -96,6 +98,8 @@ fn operation_of(method: &str) -> String {
         ("Streams", "Emit") => "emit".into(),
         ("Streams", "Follow") => "followRun".into(),
         ("Cluster", "Get") => "getCluster".into(),
+        ("Cluster", "GetPlacement") => "getPlacement".into(),
+        ("Cluster", "PutPlacement") => "putPlacement".into(),
         ("Cluster", "Digest") => "compareDigests".into(),
         ("Cluster", "Transfer") => "transferLeadership".into(),
         ("Cluster", "AddMember") => "addMember".into(),

@@ -123,6 +123,8 @@ use utoipa::OpenApi;
         super::cluster::upgrading,
         super::cluster::upgrade,
         super::cluster::resume,
+        super::placement::read,
+        super::placement::put,
         super::backup::take,
         super::backup::restore,
         super::scaling::list,

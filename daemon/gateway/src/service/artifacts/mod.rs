@@ -27,7 +27,7 @@ pub(crate) use coded::{Coding, LARGE_WINDOW, Turn, ZSTD_WINDOW_LOG, turned};
 pub(crate) use content::{Source, stream};
 pub(crate) use upload::{Upload, check_size};
 
-use super::reads::{Kind, earlier, or_stale, read as read_group, read_shared};
+use super::reads::{Kind, earlier, or_stale, read as read_group, read_shared_of};
 use super::wrong_reply;
 use crate::app::App;
 use crate::call::{Call, hash};
@@ -163,8 +163,16 @@ pub(crate) async fn list(
         after,
         limit: u32::try_from(page.limit).unwrap_or(u32::MAX),
     };
-    let reads = partitions
-        .map(|partition| read_shared(app, call, Kind::Analytics, partition_group(partition), query.clone(), freshness));
+    let reads = partitions.map(|partition| {
+        read_shared_of(
+            app,
+            call,
+            (Kind::Analytics, Some(project)),
+            partition_group(partition),
+            query.clone(),
+            freshness,
+        )
+    });
     let (mut found, mut more, mut oldest) = (Vec::new(), false, None);
     for answer in join_all(reads).await {
         let (page, as_of) = answer?;

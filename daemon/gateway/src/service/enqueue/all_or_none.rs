@@ -23,7 +23,7 @@ use crate::service::wrong_reply;
 /// How long is tried to withdraw portions, whatever the call's own time.
 const WITHDRAWN_WITHIN: Duration = Duration::from_secs(10);
 /// How long a key is refused whose portions were withdrawn: longer than a repetition that met them is under way.
-const REFUSED_MS: u64 = 600_000;
+pub(crate) const REFUSED_MS: u64 = 600_000;
 
 /// What became of a call.
 pub(super) enum Outcome {

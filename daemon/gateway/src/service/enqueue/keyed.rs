@@ -2,6 +2,9 @@
 //!
 //! The key has a home among the partitions. If all jobs go there, one command finds out all there is. Else the call begins
 //! there, and gets a number; under the key and this number each partition takes its portion.
+//!
+//! Where placement rules decide, the home keeps with the number where each job goes. A repetition follows what it finds at
+//! the home, so it does not matter which rules its node knows.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,18 +14,19 @@ use bravo_cluster::protocol::queries;
 use bravo_cluster::{Repeat, homes};
 use bravo_common::ids::partition_group;
 use bravo_model::command::{Idempotency, NewJob};
+use bravo_model::placement::Plan;
 use bravo_model::{Code, Command, Envelope, Refusal, Reply};
 
 use super::all_or_none::{self, Outcome};
 use super::permit::Permit;
-use super::portions::{Portion, partition_of, split};
+use super::portions::{by_rules, partition_of, split};
 use super::{repeated, response, under_way};
 use crate::app::App;
 use crate::call::Call;
 use crate::service::{quotas, wrong_reply};
 
 /// How often a call begins anew that was taken back.
-const TRIES: usize = 3;
+pub(crate) const TRIES: usize = 3;
 
 /// A call with its key.
 pub(super) struct Keyed<'a> {
@@ -65,38 +69,72 @@ impl<'a> Keyed<'a> {
 
     /// Takes the jobs in, or finds out what became of them.
     pub(super) async fn enqueue(&self, jobs: Vec<NewJob>) -> Result<proto::EnqueueResponse, Refusal> {
-        let portions = split(jobs, partition_of(self.app), || self.home);
-        match <[Portion; 1]>::try_from(portions) {
-            Ok([portion]) if portion.partition == self.home => self.at_home(portion).await,
-            Ok(portion) => self.in_several(&portion).await,
-            Err(portions) => self.in_several(&portions).await,
+        let usual = self.usual(&jobs);
+        let placed = self.placed(&jobs).filter(|placed| *placed != usual);
+        if placed.is_none() && self.is_at_home(&usual) {
+            return self.at_home(jobs).await;
+        }
+        self.in_several(&jobs, &usual, placed).await
+    }
+
+    /// The partition of each job where there are no placement rules.
+    fn usual(&self, jobs: &[NewJob]) -> Vec<u16> {
+        let partition_of = partition_of(self.app);
+        jobs.iter().map(|job| partition_of(job).unwrap_or(self.home)).collect()
+    }
+
+    /// The same under the rules that this node knows, if there are any. One producer's jobs stay together.
+    fn placed(&self, jobs: &[NewJob]) -> Option<Vec<u16>> {
+        let (key, partitions) = (self.call.key.as_ref()?.text(), self.app.cluster.partitions());
+        let placed = by_rules(self.app, jobs, |project, rule| {
+            homes::placed(rule, project.as_str(), homes::producer(key), self.home, partitions)
+        });
+        Some(placed?.into_iter().map(|partition| partition.unwrap_or(self.home)).collect())
+    }
+
+    fn is_at_home(&self, partitions: &[u16]) -> bool {
+        partitions.iter().all(|partition| *partition == self.home)
+    }
+
+    async fn at_home(&self, jobs: Vec<NewJob>) -> Result<proto::EnqueueResponse, Refusal> {
+        let envelope = self.call.envelope(self.idempotency(""), Command::Enqueue(jobs));
+        match (self.propose(&envelope).await?, &envelope.command) {
+            (Reply::Enqueued(jobs), _) => Ok(response(jobs.into_iter().map(|job| (self.home, job)))),
+            (Reply::Version(_), _) => Err(configured_anew()),
+            // The same call came under other rules before. Should that be taken back, this one stays at the home.
+            (Reply::Placed(_), Command::Enqueue(jobs)) => {
+                let here = vec![self.home; jobs.len()];
+                self.in_several(jobs, &here, Some(here.clone())).await
+            }
+            (other, _) => Err(wrong_reply(&other)),
         }
     }
 
-    async fn at_home(&self, portion: Portion) -> Result<proto::EnqueueResponse, Refusal> {
-        let envelope = self.call.envelope(self.idempotency(""), Command::Enqueue(portion.jobs));
-        match self.propose(&envelope).await? {
-            Reply::Enqueued(jobs) => Ok(response(jobs.into_iter().map(|job| (self.home, job)))),
-            // The same call went to several partitions before, as its queue was configured otherwise.
-            Reply::Version(_) => Err(Refusal::new(
-                Code::Conflict,
-                "the queue was configured anew since this key first came; look for the first call's jobs",
-            )),
-            other => Err(wrong_reply(&other)),
-        }
-    }
-
-    async fn in_several(&self, portions: &[Portion]) -> Result<proto::EnqueueResponse, Refusal> {
+    async fn in_several(
+        &self,
+        jobs: &[NewJob],
+        usual: &[u16],
+        placed: Option<Vec<u16>>,
+    ) -> Result<proto::EnqueueResponse, Refusal> {
         for _ in 0..TRIES {
-            let begin = Command::Begin(uuid::Uuid::new_v4().as_u64_pair().0);
-            let number = match self.propose(&self.call.envelope(self.idempotency(""), begin)).await? {
-                Reply::Version(number) => number,
-                // The same call went to the home alone before, as its queue was configured otherwise.
-                Reply::Enqueued(jobs) => return Ok(response(jobs.into_iter().map(|job| (self.home, job)))),
-                other => return Err(wrong_reply(&other)),
+            let number = uuid::Uuid::new_v4().as_u64_pair().0;
+            let begin = match placed.clone() {
+                Some(partitions) => Command::BeginPlaced(Plan { number, partitions }),
+                None => Command::Begin(number),
             };
+            let Plan { number, partitions } =
+                match self.propose(&self.call.envelope(self.idempotency(""), begin)).await? {
+                    Reply::Placed(plan) => plan,
+                    Reply::Version(_) if self.is_at_home(usual) => return Err(configured_anew()),
+                    Reply::Version(number) => Plan { number, partitions: usual.to_vec() },
+                    // The same call went to the home alone before, as its queue or its project's rule was another.
+                    Reply::Enqueued(jobs) => return Ok(response(jobs.into_iter().map(|job| (self.home, job)))),
+                    other => return Err(wrong_reply(&other)),
+                };
             let Some(key) = self.portion_key(number) else { break };
-            let refusal = match all_or_none::enqueue(self.app, self.call, portions.to_vec(), key, false).await {
+            let mut partitions = partitions.into_iter();
+            let portions = split(jobs.to_vec(), |_| partitions.next(), || self.home);
+            let refusal = match all_or_none::enqueue(self.app, self.call, portions, key, false).await {
                 Outcome::All(jobs) => return Ok(response(jobs)),
                 Outcome::Unknown(refusal) => refusal,
                 Outcome::None(refusal) => {
@@ -126,14 +164,13 @@ impl<'a> Keyed<'a> {
         let kept = async |partition: u16, key: Option<Idempotency>| {
             quotas::kept_here(self.app, partition_group(partition), key?).await
         };
-        let number = match kept(self.home, self.idempotency("")).await {
+        let Plan { number, partitions } = match kept(self.home, self.idempotency("")).await {
             Some(Reply::Enqueued(_)) => return true,
-            Some(Reply::Version(number)) => number,
+            Some(Reply::Version(number)) => Plan { number, partitions: self.usual(jobs) },
+            Some(Reply::Placed(plan)) => plan,
             _ => return false,
         };
-        let partition_of = partition_of(self.app);
-        let partitions: BTreeSet<u16> = jobs.iter().map(|job| partition_of(job).unwrap_or(self.home)).collect();
-        for partition in partitions {
+        for partition in BTreeSet::from_iter(partitions) {
             if !matches!(kept(partition, self.portion_key(number)).await, Some(Reply::Enqueued(_))) {
                 return false;
             }
@@ -153,4 +190,12 @@ impl<'a> Keyed<'a> {
     async fn propose(&self, envelope: &Envelope) -> Result<Reply, Refusal> {
         self.app.cluster.propose(partition_group(self.home), envelope, Repeat::Safe, self.call.deadline).await
     }
+}
+
+/// The same call went to several partitions before, as its queue was configured otherwise.
+fn configured_anew() -> Refusal {
+    Refusal::new(
+        Code::Conflict,
+        "the queue was configured anew since this key first came; look for the first call's jobs",
+    )
 }

@@ -10,6 +10,8 @@
 //!   no key        [`unkeyed`]: Enqueue              [`all_or_none`], under a key of its own
 //!   with a key    [`keyed`]: Enqueue under it       [`keyed`]: Begin at the key's home, then [`all_or_none`]
 //! ```
+//!
+//! A call with a key whose jobs a placement rule sends away from the key's home is one of several partitions.
 
 mod all_or_none;
 mod keyed;
@@ -30,7 +32,9 @@ use bravo_model::{Code, Refusal};
 use crate::app::App;
 use crate::call::Call;
 use crate::depth;
+pub(super) use all_or_none::REFUSED_MS;
 use keyed::Keyed;
+pub(super) use keyed::TRIES;
 use permit::Permit;
 
 /// Takes jobs in. `digest` is the hash of the request's body, asked for where a key came with it.
@@ -80,7 +84,7 @@ fn response(jobs: impl IntoIterator<Item = (u16, Enqueued)>) -> proto::EnqueueRe
     proto::EnqueueResponse { jobs: jobs.into_iter().map(|(partition, job)| enqueued(partition, job)).collect() }
 }
 
-fn under_way() -> Refusal {
+pub(super) fn under_way() -> Refusal {
     let detail = "the same call is under way elsewhere, and its outcome is unknown: repeat with the same key";
     Refusal::retry_after(Code::NoLeader, detail, 100)
 }

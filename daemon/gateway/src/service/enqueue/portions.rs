@@ -1,9 +1,14 @@
 //! Which partition each job of a call goes to.
 
+use std::collections::HashMap;
+
 use bravo_cluster::homes;
+use bravo_model::Name;
 use bravo_model::command::NewJob;
+use bravo_model::placement::Rule;
 
 use crate::app::App;
+use crate::service::placement_rules::placing;
 
 /// The jobs of a call that go to one partition.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,10 +29,22 @@ pub(super) fn partition_of(app: &App) -> impl Fn(&NewJob) -> Option<u16> {
     }
 }
 
+/// The same for each job of a call, under the placement rules; none if there are no rules. `choose` says where a rule sends
+/// the jobs of a project that may go anywhere, and is asked once for each project.
+pub(super) fn by_rules(app: &App, jobs: &[NewJob], choose: impl Fn(&Name, &Rule) -> u16) -> Option<Vec<Option<u16>>> {
+    let rules = app.placement_rules.get(&app.cluster)?;
+    let (partition_of, mut projects) = (partition_of(app), HashMap::new());
+    let placed = jobs.iter().map(|job| {
+        let by_rule = || placing(&rules, job.project.as_str()).map(|rule| choose(&job.project, rule));
+        partition_of(job).or_else(|| *projects.entry(&job.project).or_insert_with(by_rule))
+    });
+    Some(placed.collect())
+}
+
 /// Splits a call by partition, in order of first appearance. `free` is where all jobs go that may go anywhere.
 pub(super) fn split(
     jobs: Vec<NewJob>,
-    partition_of: impl Fn(&NewJob) -> Option<u16>,
+    mut partition_of: impl FnMut(&NewJob) -> Option<u16>,
     free: impl FnOnce() -> u16,
 ) -> Vec<Portion> {
     let mut free = Some(free);

@@ -2,21 +2,19 @@
 
 use std::sync::Arc;
 
-use bravo_api::convert::reads::Freshness;
 use bravo_api::convert::workflows as convert;
 use bravo_api::json::RawJson;
 use bravo_api::large::names_within;
 use bravo_api::template::{Compiled, written};
 use bravo_api::{FieldError, Rejection, proto, workflow as definition};
-use bravo_cluster::protocol::queries;
-use bravo_cluster::{Repeat, homes};
 use bravo_common::ids::partition_group;
-use bravo_model::command::{Idempotency, When};
+use bravo_model::command::When;
 use bravo_model::workflow::{NewTask, NewWorkflow, Plan, TemplateRef, cost};
-use bravo_model::{Code, Command, Name, Refusal, Reply, limits, rules};
+use bravo_model::{Code, Command, Name, Refusal, limits, rules};
 use bytes::Bytes;
 use serde_json::Value;
 
+use super::placed::Placed;
 use super::{invalid, json, status_of, wrong};
 use crate::app::App;
 use crate::call::Call;
@@ -24,7 +22,6 @@ use crate::depth;
 use crate::rate::Charged;
 use crate::service::large;
 use crate::service::quotas::{self, Added};
-use crate::service::reads::read as read_group;
 use crate::service::templates::{blocking, parts, ready};
 
 /// Starts a workflow. `digest` is the hash of the request's body, asked for where a key came with it.
@@ -45,32 +42,26 @@ pub(crate) async fn start(
         Ok(new) => charged(app, new).await.map_err(Into::into),
         Err(rejection) => Err(rejection),
     };
-    let partition = match &call.key {
-        Some(key) => homes::key_home(project.as_str(), key.text(), app.cluster.partitions()),
-        None => app.placement.free_partition(&app.cluster, 0),
-    };
-    let digest = if call.key.is_some() { digest() } else { [0; 16] };
-    let idempotency = call.remembered(project.as_str(), digest);
-    let group = partition_group(partition);
+    let placed = Placed::new(app, call, &project, if call.key.is_some() { digest() } else { [0; 16] });
     let (charged, new) = match prepared {
         Ok((charged, new)) if call.key.is_some() => {
-            (quotas::unless_repeated(app, charged, group, idempotency).await, new)
+            (quotas::unless_repeated(app, charged, partition_group(placed.home), placed.key).await, new)
         }
         Ok(prepared) => prepared,
         // A repetition gets the first answer, though its template may have gone since, or its project have all it may.
         Err(refused)
             if call.key.is_some() && [Code::InvalidArgument, Code::RateLimited].contains(&refused.refusal.code) =>
         {
-            return first_answer(app, call, partition, idempotency).await?.ok_or(refused);
+            let (partition, reply) = placed.first_answer().await?.ok_or(refused)?;
+            return Ok(status_of(partition, &reply)?);
         }
         Err(refused) => return Err(refused),
     };
     let new = Box::new(new);
     let command =
         if metadata.is_empty() { Command::StartWorkflow(new) } else { Command::StartWorkflowWith(new, metadata) };
-    let envelope = call.envelope(Some(idempotency), command);
-    let reply = app.cluster.propose(group, &envelope, Repeat::Safe, call.deadline).await;
-    Ok(status_of(partition, &quotas::settle(app, charged, reply)?)?)
+    let (partition, reply) = quotas::settle(app, charged, placed.start(command).await)?;
+    Ok(status_of(partition, &reply)?)
 }
 
 /// The metadata that a workflow is to have; empty: none.
@@ -101,21 +92,6 @@ pub(super) async fn added(app: &App, project: &Name, tasks: &[NewTask], input: B
     }
     let tasks = tasks.to_vec();
     blocking(move || Added { jobs: cost::jobs(&tasks, &input).max(1), bytes: cost::bytes(&tasks) }).await
-}
-
-/// What a start under this key was answered first; none if there was none.
-async fn first_answer(
-    app: &Arc<App>,
-    call: &Call,
-    partition: u16,
-    idempotency: Idempotency,
-) -> Result<Option<proto::WorkflowStatusResponse>, Refusal> {
-    let query = queries::Kept { key: idempotency };
-    match read_group(app, call, partition_group(partition), query, Freshness::Linearizable).await? {
-        None => Ok(None),
-        Some(Reply::Refused(refusal)) => Err(refusal),
-        Some(reply) => status_of(partition, &reply).map(Some),
-    }
 }
 
 /// The workflow that is asked for: its template looked up, its input filled in, its tasks checked.
