@@ -1,6 +1,6 @@
 //! A snapshot on disk.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, BufReader, Cursor, Read};
 use std::path::Path;
 use std::sync::Arc;
@@ -15,6 +15,9 @@ use super::rows::SnapshotRows;
 use super::source::{Extent, Source};
 use super::temp::{self, Temp};
 
+/// A snapshot up to this size is checked whole when it is opened.
+const VERIFIED_BYTES_MAX: u64 = 32 << 20;
+
 /// A whole snapshot. Its rows can be read as long as this is held, even when newer ones have come since. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct SnapshotFile {
@@ -26,23 +29,30 @@ pub struct SnapshotFile {
 }
 
 impl SnapshotFile {
-    /// The newest snapshot of a group, checked from its first byte to its last. A damaged one is an
-    /// error even if an older one is there: the log was purged behind the newest.
+    /// The newest snapshot of a group. A small one is checked from its first byte to its last; of a large one the index is,
+    /// and each piece when [`Self::fill`] or the store reads it. A damaged one is an error even if an older one is there:
+    /// the log was purged behind the newest.
     pub fn open(dir: &Path, group: u32) -> Result<Option<Self>, SnapshotError> {
         let folder = temp::folder(dir, group);
-        Self::newest_of(&folder, &temp::list(&folder)?)
+        Self::newest_of(&folder, &temp::list(&folder)?, |file| !file.is_large())
     }
 
-    /// The same, and the folder stays as it is.
+    /// The same, checked whole whatever its size, and the folder stays as it is.
     pub fn look(dir: &Path, group: u32) -> Result<Option<Self>, SnapshotError> {
         let folder = temp::folder(dir, group);
-        Self::newest_of(&folder, &temp::names(&folder, |_| {})?)
+        Self::newest_of(&folder, &temp::names(&folder, |_| {})?, |_| true)
     }
 
-    fn newest_of(folder: &Path, names: &[SnapshotName]) -> Result<Option<Self>, SnapshotError> {
+    fn newest_of(
+        folder: &Path,
+        names: &[SnapshotName],
+        is_read: fn(&Self) -> bool,
+    ) -> Result<Option<Self>, SnapshotError> {
         let Some(newest) = names.last() else { return Ok(None) };
         let checked = Self::open_unverified(&newest.path(folder), *newest, &[]).and_then(|file| {
-            file.verify()?;
+            if is_read(&file) {
+                file.verify()?;
+            }
             Ok(file)
         });
         match checked {
@@ -90,16 +100,29 @@ impl SnapshotFile {
 
     /// Reads all pieces and compares their hashes.
     pub fn verify(&self) -> Result<(), SnapshotError> {
-        for piece in self.pieces.iter() {
-            let path = &piece.body.source.path;
-            if !piece.is_whole().map_err(SnapshotError::io("read", path))? {
-                return Err(SnapshotError::damaged(path, "checksum mismatch"));
-            }
-        }
-        Ok(())
+        self.pieces.iter().try_for_each(Piece::verify)
     }
 
-    /// The rows in key order, streamed.
+    /// Whether [`Self::open`] leaves it to [`Self::scrub`] to read the pieces.
+    pub fn is_large(&self) -> bool {
+        self.row_bytes() > VERIFIED_BYTES_MAX
+    }
+
+    /// Reads about `bytes` of the pieces that begin at `from` or later, and compares their hashes. Answers where to go on,
+    /// unless these were the last.
+    pub fn scrub(&self, from: &Key, bytes: u64) -> Result<Option<Key>, SnapshotError> {
+        let mut read = 0;
+        for piece in &self.pieces[self.pieces.partition_point(|piece| piece.first < *from)..] {
+            if read >= bytes {
+                return Ok(Some(piece.first));
+            }
+            piece.verify()?;
+            read += piece.body.bytes;
+        }
+        Ok(None)
+    }
+
+    /// The rows in key order, streamed. Their hashes are not compared.
     pub fn rows(&self) -> SnapshotRows {
         SnapshotRows::new(self.pieces.clone())
     }
@@ -117,11 +140,6 @@ impl SnapshotFile {
         let end = format::ending(&header, &index, at);
         let bodies = self.pieces.iter().map(|piece| piece.body.clone()).collect();
         Ok(Cursor::new(header).chain(Bodies(bodies)).chain(Cursor::new(end)))
-    }
-
-    /// The first key of each piece, in order.
-    pub fn first_keys(&self) -> impl Iterator<Item = Key> + '_ {
-        self.pieces.iter().map(|piece| piece.first)
     }
 
     /// What the writer of the snapshot said about it.
@@ -225,7 +243,7 @@ fn pieces(
         return Err(damaged("checksum mismatch"));
     }
     let records = format::read_index(&end[..(trailer.bytes - trailer.index) as usize], &own.path)?;
-    let mut sources = known.to_vec();
+    let mut sources = known.iter().map(|source| (source.name, source.clone())).collect();
     let mut pieces = Vec::with_capacity(records.len());
     for record in records {
         let source = match record.file {
@@ -239,8 +257,12 @@ fn pieces(
 }
 
 /// The file of an earlier snapshot, opened once.
-fn beside(own: &Source, name: SnapshotName, sources: &mut Vec<Arc<Source>>) -> Result<Arc<Source>, SnapshotError> {
-    if let Some(source) = sources.iter().find(|source| source.name == name) {
+fn beside(
+    own: &Source,
+    name: SnapshotName,
+    sources: &mut BTreeMap<SnapshotName, Arc<Source>>,
+) -> Result<Arc<Source>, SnapshotError> {
+    if let Some(source) = sources.get(&name) {
         return Ok(source.clone());
     }
     let path = name.path(own.path.parent().unwrap_or(Path::new(".")));
@@ -248,6 +270,6 @@ fn beside(own: &Source, name: SnapshotName, sources: &mut Vec<Arc<Source>>) -> R
         return Err(SnapshotError::damaged(&own.path, format!("it leans on {}, which is gone", path.display())));
     }
     let source = Source::open(&path, name)?;
-    sources.push(source.clone());
+    sources.insert(name, source.clone());
     Ok(source)
 }

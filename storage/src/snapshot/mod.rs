@@ -9,9 +9,9 @@
 //! ```
 //!
 //! A snapshot writes what changed since the last one. For the rest it leans on pieces in files of earlier
-//! snapshots, which stay as long as they are needed. What is left of a file is copied into the newest when that has
-//! written as much itself, or when most of the file is waste; so the files of a group are few, each larger than the ones after it,
-//! and a row is copied as often as the logarithm of the state's size says (O'Neil et al., *The Log-Structured Merge-Tree*, 1996).
+//! snapshots, which stay as long as they are needed. What is left of a file is copied into the newest when most of the file is
+//! waste, or when it is small and the newest has written as much itself (O'Neil et al., *The Log-Structured Merge-Tree*, 1996).
+//! Large files stay as they are, so that the work for a snapshot does not grow with the state.
 //!
 //! A file gets its name only when it is whole, checked and durable; until then it has a temporary
 //! name, whose lock tells a file being written from one that a crash left behind. The log is purged
@@ -25,6 +25,7 @@ mod name;
 mod piece;
 mod receiver;
 mod rows;
+mod saved;
 mod source;
 mod temp;
 mod writer;

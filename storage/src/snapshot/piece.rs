@@ -5,10 +5,11 @@ use std::io::{self, BufReader};
 use bravo_model::Key;
 use serde::{Deserialize, Serialize};
 
+use super::error::SnapshotError;
 use super::name::SnapshotName;
 use super::source::Extent;
 
-const BUFFER_BYTES: usize = 256 << 10;
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// Some neighbouring rows as one zstd frame, in the file of the snapshot that wrote it.
 #[derive(Clone, Debug)]
@@ -46,10 +47,16 @@ impl Piece {
         }
     }
 
-    /// Whether its bytes are what was written.
-    pub(super) fn is_whole(&self) -> io::Result<bool> {
+    /// An error unless its bytes are what was written.
+    pub(super) fn verify(&self) -> Result<(), SnapshotError> {
         let mut hasher = blake3::Hasher::new();
-        io::copy(&mut BufReader::with_capacity(BUFFER_BYTES, self.body.clone()), &mut hasher)?;
-        Ok(hasher.finalize() == self.hash)
+        let mut body = BufReader::with_capacity(BUFFER_BYTES, self.body.clone());
+        io::copy(&mut body, &mut hasher).map_err(SnapshotError::io("read", &self.body.source.path))?;
+        if hasher.finalize() == self.hash { Ok(()) } else { Err(self.damaged("checksum mismatch")) }
+    }
+
+    /// The error that says what is wrong with its file.
+    pub(super) fn damaged(&self, reason: impl Into<String>) -> SnapshotError {
+        SnapshotError::damaged(&self.body.source.path, reason)
     }
 }

@@ -18,8 +18,13 @@ use super::temp::Temp;
 use crate::blob::Space;
 use crate::state::{Frozen, Moment};
 
-/// A piece ends when its rows take this many bytes: a change of one row has as much written again.
-const PIECE_BYTES: usize = 1 << 20;
+/// A piece ends when its rows take this many bytes: a change of one row has as much written again, and a read of
+/// one has as much decompressed.
+const PIECE_BYTES: usize = 128 << 10;
+/// Or when they are this many.
+const PIECE_ROWS: u64 = 2_048;
+/// A file of which more is in use is not copied to make files fewer.
+const MERGED_BYTES_MAX: u64 = 48 << 20;
 /// Snapshots are written far more often than they are read; level 1 keeps them cheap.
 const ZSTD_LEVEL: i32 = 1;
 
@@ -144,16 +149,23 @@ impl<'a> Draft<'a> {
 
     /// Writes the rows with `from <= key`, and `key < to` if there is such an end.
     fn write_rows(&mut self, frozen: &Frozen, from: &Key, to: Option<&Key>) -> Result<(), SnapshotError> {
-        let mut rows = Rows::default();
+        // A full piece waits until half of the next one is there. Less than that joins it, or each row that comes up in a
+        // full piece would leave a piece of its own behind.
+        let (mut full, mut rows) = (Rows::default(), Rows::default());
         let mut outcome = Ok(());
         frozen.for_each_in(from, to, &mut |key, value| {
             rows.push(key, value);
-            if rows.bytes.len() >= PIECE_BYTES {
-                outcome = self.write_piece(&mut rows);
+            if rows.fills(2) {
+                outcome = self.write_piece(&mut full);
+            }
+            if rows.fills(1) {
+                std::mem::swap(&mut full, &mut rows);
             }
             outcome.is_ok()
         })?;
-        outcome.and_then(|()| self.write_piece(&mut rows))
+        outcome?;
+        full.append(rows);
+        self.write_piece(&mut full)
     }
 
     fn write_piece(&mut self, rows: &mut Rows) -> Result<(), SnapshotError> {
@@ -175,14 +187,16 @@ impl<'a> Draft<'a> {
         self.pieces.push(Placed::There(piece.clone()));
     }
 
-    /// Copies what is left of older files into this one, smallest first, while this one is at least as large; and what is
+    /// Copies what is left of small older files into this one, smallest first, while this one is at least as large; and what is
     /// left of those that are waste for the most part. What finds no room stays where it is.
     fn take_over_small_files(&mut self) -> Result<(), SnapshotError> {
         let mut files: Vec<_> = self.leaned.iter().map(|(name, file)| (file.bytes, file.source.bytes, *name)).collect();
         files.sort_unstable();
         for (used, bytes, name) in files {
-            let (is_wanted, fits) =
-                (used <= self.bytes || used < bytes / 2, used < self.room.saturating_sub(self.bytes));
+            let (is_wanted, fits) = (
+                used <= self.bytes.min(MERGED_BYTES_MAX) || used < bytes / 2,
+                used < self.room.saturating_sub(self.bytes),
+            );
             if is_wanted && fits {
                 self.take_over(name)?;
             }
@@ -251,6 +265,17 @@ struct Rows {
 }
 
 impl Rows {
+    /// Whether they fill this part of a piece: 2 for half.
+    fn fills(&self, part: u8) -> bool {
+        self.bytes.len() >= PIECE_BYTES / usize::from(part) || self.count >= PIECE_ROWS / u64::from(part)
+    }
+
+    fn append(&mut self, later: Self) {
+        self.first = self.first.or(later.first);
+        self.count += later.count;
+        self.bytes.extend(later.bytes);
+    }
+
     fn push(&mut self, key: &Key, value: &Value) {
         self.first.get_or_insert(*key);
         self.count += 1;

@@ -72,7 +72,7 @@ impl Changes {
     }
 
     /// The last change of any part that has keys of this range.
-    fn latest(&self, from: &Key, to: Option<&Key>) -> Moment {
+    pub(super) fn latest(&self, from: &Key, to: Option<&Key>) -> Moment {
         let end = to.map_or(self.starts.len(), |to| self.starts.partition_point(|start| start < to));
         let begin = self.part(from);
         self.changed[begin..end.max(begin + 1)].iter().copied().max().unwrap_or(self.now)

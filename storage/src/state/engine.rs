@@ -1,6 +1,8 @@
-//! The five calls that the store asks of an engine on disk.
+//! The calls that the store asks of an engine on disk.
 
 use bravo_model::{Key, Value};
+
+use super::page::Page;
 
 /// Why an engine could not do what was asked. Cheap to clone, since a poisoned store repeats it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -11,6 +13,9 @@ pub enum EngineError {
     /// What was read is not what was written.
     #[error("the state engine is damaged: {0}")]
     Damaged(String),
+    /// A piece of a snapshot could not be read. Unlike the engine, it is not made anew by a restart.
+    #[error("{0}")]
+    Snapshot(String),
     /// What was read is of another version of the program, or of rules that this one does not know.
     #[error("this version of bravod cannot read what is stored, install the one that was here or a later one: {0}")]
     Unreadable(String),
@@ -32,4 +37,9 @@ pub trait Engine: Send + Sync {
 
     /// Bytes of keys and values held, as far as the engine knows.
     fn bytes(&self) -> u64;
+
+    /// Reads a page that lies beside the engine, in a snapshot. An engine that watches its calls watches this one too.
+    fn beside(&self, read: &dyn Fn() -> Result<Page, EngineError>) -> Result<Page, EngineError> {
+        read()
+    }
 }

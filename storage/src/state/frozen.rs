@@ -105,8 +105,7 @@ impl Read for Frozen {
         if let Some(slot) = view.layers.iter().find_map(|layer| layer.get(key)) {
             return slot.clone();
         }
-        let (page, position) = view.pages.find(key)?;
-        view.reader.value(page, position).map_err(|error| view.reader.poison(error)).ok()
+        view.reader.get(view.pages.covering(key)?, key)
     }
 
     fn scan(&self, from: &Key, to: &Key, visit: &mut dyn FnMut(&Key, &Value) -> bool) {

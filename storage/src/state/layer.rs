@@ -60,6 +60,12 @@ impl Layer {
         Some(old)
     }
 
+    /// Removes the rows with `from <= key < to`, which are keys of one table; answers how many there were.
+    pub(super) fn remove_range(&mut self, from: &Key, to: &Key) -> usize {
+        let removed = self.tables[usize::from(from.tag())].extract_if(*from..*to, |_, _| true);
+        removed.map(|(_, slot)| self.bytes -= weight(&slot)).count()
+    }
+
     pub(super) fn pop_first(&mut self) -> Option<(Key, Slot)> {
         while self.tables.get(self.lowest)?.is_empty() {
             self.lowest += 1;

@@ -1,15 +1,19 @@
 //! Filling a store with the rows of a snapshot.
 
+use std::sync::Arc;
+
 use bravo_model::{Key, Value};
 
 use super::engine::EngineError;
+use super::page_index::PageMeta;
+use super::saved::SavedPiece;
 use super::store::StateStore;
 
 /// Rows between two looks at the memory budget.
 const CHUNK_ROWS: usize = 4096;
 
 impl StateStore {
-    /// Puts `rows`, which must come in key order, into an empty store; returns how many there were.
+    /// Puts `rows`, which must come in key order, behind all that the store has; returns how many there were.
     /// Memory stays within the budget as far as tables may be spilled. After an error the store is of no use.
     pub fn fill<E: From<EngineError>>(
         &mut self,
@@ -33,6 +37,16 @@ impl StateStore {
         }
         self.health()?;
         Ok(count)
+    }
+
+    /// Whether a store that is being filled has room for more rows, and for what the log will add to them.
+    pub(crate) fn has_room(&self) -> bool {
+        self.bytes() < self.options.memory_bytes_max / 2
+    }
+
+    /// Has the rows of a piece, from `first` to before `end` in one table, behind all that the store has, without reading them.
+    pub(crate) fn fill_unread(&mut self, first: Key, end: Key, piece: Arc<dyn SavedPiece>) {
+        Arc::make_mut(&mut self.pages).insert(PageMeta::of_piece(first, end, piece));
     }
 
     /// Replaces the contents by `rows`, as a node does with a snapshot that its leader sent.

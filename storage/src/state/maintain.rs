@@ -5,17 +5,21 @@ use std::sync::Arc;
 use bravo_model::Key;
 
 use super::engine::EngineError;
+use super::page_index::PageMeta;
+use super::reader;
 use super::store::StateStore;
 
 /// Dead pages deleted from the engine by one call.
 const DELETE_BATCH: usize = 64;
+/// Pages that one call moves off files that are to go, unless it has to read one.
+const RENEW_BATCH: usize = 256;
 
 /// What one call of [`StateStore::maintain`] did.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Maintenance {
     /// Rows merged from one layer into the next.
     pub merged_rows: usize,
-    /// Rows moved to the engine.
+    /// Rows that left memory.
     pub spilled_rows: usize,
     /// Rows taken back from pages that had few left.
     pub restored_rows: usize,
@@ -61,11 +65,12 @@ impl StateStore {
         let settled = self.is_settled();
         if settled {
             done.restored_rows = self.restore_sparse();
+            self.renew();
             done.spilled_rows = self.spill();
         }
         done.more = self.draining.is_some()
             || (!self.dead.is_empty() && done.deleted_pages > 0)
-            || (settled && (!self.sparse.is_empty() || self.is_spilling()));
+            || (settled && (!self.sparse.is_empty() || self.has_stale_pages() || self.is_spilling()));
         done
     }
 
@@ -75,7 +80,7 @@ impl StateStore {
         self.retired.retain(|pages| {
             let held = Arc::strong_count(pages) > 1;
             if !held {
-                dead.extend(pages.ids());
+                dead.extend(pages.all().filter(|page| page.piece().is_none()).map(|page| page.id));
             }
             held
         });
@@ -103,34 +108,34 @@ impl StateStore {
     /// neighbours if they stay cold.
     fn restore_sparse(&mut self) -> usize {
         let Some(first) = self.sparse.pop_front() else { return 0 };
-        match self.restore(&first) {
-            Ok(rows) => rows,
-            Err(error) => {
-                self.reader.poison(error);
-                0
-            }
+        if !self.pages.at(&first).is_some_and(PageMeta::is_sparse) {
+            return 0;
         }
+        self.restore(&first).unwrap_or_else(|error| {
+            self.reader.poison(error);
+            0
+        })
     }
 
-    fn restore(&mut self, first: &Key) -> Result<usize, EngineError> {
-        let Some((found, meta)) = self.pages.covering(first) else { return Ok(0) };
-        if found != first || !meta.is_sparse() {
-            return Ok(0);
-        }
-        let page = self.reader.page(meta)?;
-        let mut rows = Vec::new();
-        for position in meta.live_positions() {
-            let missing = || EngineError::Damaged(format!("page {} has no row {position}", meta.id.0));
-            rows.push((meta.keys.key(position), page.value(position).ok_or_else(missing)?));
-        }
-        if let Some(meta) = Arc::make_mut(&mut self.pages).remove(first) {
-            self.reader.cache.remove(meta.id);
-            self.dead.push(meta.id);
-        }
+    /// Takes the rows of the page that begins with `first` back into memory; answers how many there were.
+    pub(super) fn restore(&mut self, first: &Key) -> Result<usize, EngineError> {
+        let Some(meta) = self.pages.at(first) else { return Ok(0) };
+        let rows = reader::live_rows(meta, &*self.reader.page(meta)?)?;
+        self.forget_page(first);
         let count = rows.len();
         for (key, value) in rows {
             self.active.put(key, Some(value));
         }
         Ok(count)
+    }
+
+    fn renew(&mut self) {
+        for _ in 0..RENEW_BATCH {
+            match self.has_stale_pages().then(|| self.renew_stale()) {
+                Some(Ok(false)) => {}
+                Some(Err(error)) => return self.reader.poison(error),
+                Some(Ok(true)) | None => return,
+            }
+        }
     }
 }

@@ -8,8 +8,8 @@ use super::engine::EngineError;
 use super::layer::{Layer, Slot};
 use super::page::Page;
 use super::page_index::{PageIndex, PageMeta};
-use super::page_keys::Walk;
-use super::reader::PageReader;
+use super::page_keys::{PageKeys, Walk};
+use super::reader::{self, PageReader};
 
 /// What a pass looks at.
 pub(super) struct Sources<'a> {
@@ -31,7 +31,7 @@ impl Sources<'_> {
         visit: &mut dyn FnMut(&Key, &Value) -> bool,
     ) -> Result<(), EngineError> {
         let mut layers: Vec<_> = self.layers.iter().map(|layer| layer.range(from, to).peekable()).collect();
-        let mut pages = PageRows::new(self, from, to);
+        let mut pages = PageRows::new(self, from, to)?;
         loop {
             let in_layers = layers.iter_mut().filter_map(|layer| layer.peek().map(|(key, _)| **key)).min();
             let in_pages = pages.key;
@@ -51,19 +51,19 @@ impl Sources<'_> {
                 return Ok(());
             }
             if in_pages == Some(key) {
-                pages.advance();
+                pages.advance()?;
             }
         }
     }
 }
 
-/// The live rows of pages in key order. Keys come from the index; a page is read for its values only.
+/// The live rows of pages in key order. Where the index has the keys, a page is read for its values only.
 struct PageRows<'a> {
     reader: &'a PageReader,
     cached: bool,
     pages: Box<dyn Iterator<Item = &'a PageMeta> + 'a>,
     to: Option<Key>,
-    current: Option<(&'a PageMeta, Walk<'a>)>,
+    current: Option<(&'a PageMeta, Walk<Arc<PageKeys>>)>,
     position: usize,
     /// The key there.
     key: Option<Key>,
@@ -71,48 +71,59 @@ struct PageRows<'a> {
 }
 
 impl<'a> PageRows<'a> {
-    fn new(sources: &Sources<'a>, from: &Key, to: Option<&Key>) -> Self {
-        let mut pages: Box<dyn Iterator<Item = &'a PageMeta> + 'a> = Box::new(sources.pages.overlapping(from, to));
-        let current = pages.next().map(|page| (page, page.keys.walk()));
-        let position = current.as_ref().map_or(0, |(page, _)| page.keys.find(from).unwrap_or_else(|above| above));
-        let (reader, cached) = (sources.reader, sources.cached);
-        let mut rows = Self { reader, cached, pages, to: to.copied(), current, position, key: None, decoded: None };
-        rows.settle();
-        rows
+    fn new(sources: &Sources<'a>, from: &Key, to: Option<&Key>) -> Result<Self, EngineError> {
+        let (reader, cached, pages) = (sources.reader, sources.cached, Box::new(sources.pages.overlapping(from, to)));
+        let mut rows =
+            Self { reader, cached, pages, to: to.copied(), current: None, position: 0, key: None, decoded: None };
+        rows.enter(from)?;
+        rows.settle()?;
+        Ok(rows)
     }
 
-    fn value(&mut self) -> Result<Value, EngineError> {
-        let gone = || EngineError::Damaged("a page ended early".to_owned());
-        let (meta, _) = self.current.as_ref().ok_or_else(gone)?;
+    /// Goes on to the next page, and in it to where `from` would be.
+    fn enter(&mut self, from: &Key) -> Result<(), EngineError> {
+        (self.current, self.decoded) = (None, None);
+        let Some(meta) = self.pages.next() else { return Ok(()) };
+        let keys = match meta.keys() {
+            Some(keys) => keys.clone(),
+            None => reader::keys_of(meta, self.page(meta)?)?,
+        };
+        self.position = if from <= meta.first() { 0 } else { keys.find(from).unwrap_or_else(|above| above) };
+        self.current = Some((meta, Walk::new(keys)));
+        Ok(())
+    }
+
+    fn page(&mut self, meta: &PageMeta) -> Result<&Page, EngineError> {
         let page = match self.decoded.take() {
             Some(page) => page,
             None if self.cached => self.reader.page(meta)?,
             None => Arc::new(self.reader.page_uncached(meta)?),
         };
-        let value = page.value(self.position).ok_or_else(gone);
-        self.decoded = Some(page);
-        value
+        Ok(self.decoded.insert(page))
     }
 
-    fn advance(&mut self) {
+    fn value(&mut self) -> Result<Value, EngineError> {
+        let meta = self.current.as_ref().ok_or_else(|| EngineError::Damaged("a page ended early".to_owned()))?.0;
+        let position = self.position;
+        reader::value_of(meta.id, self.page(meta)?, position)
+    }
+
+    fn advance(&mut self) -> Result<(), EngineError> {
         self.position += 1;
-        self.settle();
+        self.settle()
     }
 
     /// Moves on to the next row that counts.
-    fn settle(&mut self) {
+    fn settle(&mut self) -> Result<(), EngineError> {
         while let Some((page, keys)) = &mut self.current {
-            while self.position < page.keys.len() {
-                if page.is_live(self.position) {
-                    self.key = Some(keys.key(self.position)).filter(|key| self.to.is_none_or(|to| *key < to));
-                    return;
-                }
-                self.position += 1;
+            if let Some(position) = page.next_live(self.position) {
+                self.position = position;
+                self.key = Some(keys.key(position)).filter(|key| self.to.is_none_or(|to| *key < to));
+                return Ok(());
             }
-            self.current = self.pages.next().map(|page| (page, page.keys.walk()));
-            self.position = 0;
-            self.decoded = None;
+            self.enter(&Key::LOWEST)?;
         }
         self.key = None;
+        Ok(())
     }
 }

@@ -4,10 +4,11 @@
 //!   put, delete ──► active layer (BTreeMap)      the only layer while nobody holds a Frozen
 //!                   frozen layers (Arc)          what snapshots being written still look at
 //!                   pages (index in memory)      cold rows, some hundred per compressed page ──► engine (sled)
+//!                                                or a piece of the newest snapshot, if they are still as they were then
 //! ```
 //!
 //! Rows that come and go within the memory budget never touch the engine: it is dear per record, so
-//! it only sees whole pages of rows that were cold when memory ran out. The engine is a working copy:
+//! it only sees whole pages of rows that were cold when memory ran out, and in no snapshot yet. The engine is a working copy:
 //! a store always starts empty and is rebuilt from snapshot and log, so whatever happens to the
 //! engine's files costs time and never data. A call of the engine that fails, be it a read or a write,
 //! poisons the store ([`StateStore::health`]); it is then thrown away and rebuilt.
@@ -27,6 +28,7 @@ mod page;
 mod page_index;
 mod page_keys;
 mod reader;
+mod saved;
 mod spill;
 mod spilled;
 mod store;
@@ -43,5 +45,6 @@ pub use maintain::Maintenance;
 pub use options::{End, SpillTable, StateOptions};
 pub use page::{Page, PageId};
 pub use reader::{LocalPages, PageCache};
+pub use saved::{Saved, SavedPiece};
 pub use spilled::{Place, RowId, SpilledRow};
 pub use store::StateStore;

@@ -5,12 +5,15 @@
 //! `version u8, id u64, rows u32, raw length u32, crc32c u32 of all else, zstd(lengths u32 × rows, values)`.
 
 use std::cell::RefCell;
+use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bravo_model::{Key, Value};
 use serde::{Deserialize, Serialize};
 
 use super::engine::EngineError;
+use super::page_keys::PageKeys;
 
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 21;
@@ -44,11 +47,23 @@ impl PageId {
 /// A decoded page.
 pub struct Page {
     raw: Value,
-    rows: usize,
-    ends: Box<[usize]>,
+    /// Where each value is in `raw`.
+    values: Box<[Range<u32>]>,
+    /// Pieces of snapshots bring their keys; those of the engine's pages are in the index.
+    pub(super) keys: Option<Arc<PageKeys>>,
 }
 
 impl Page {
+    /// The page of a snapshot's piece: ascending keys, and where in `raw` the value of each is.
+    pub(crate) fn of_rows(raw: Vec<u8>, keys: &[Key], values: Vec<Range<u32>>) -> Self {
+        Self { raw: raw.into(), values: values.into(), keys: Some(Arc::new(PageKeys::new(keys))) }
+    }
+
+    /// Decompresses a zstd frame of at most `length` bytes.
+    pub(crate) fn decompress(frame: &[u8], length: usize) -> std::io::Result<Vec<u8>> {
+        DECODER.with_borrow_mut(|decoder| decoder.decompress(frame, length))
+    }
+
     /// Encodes values as the page `id`.
     pub(super) fn encode(id: PageId, values: &[Value]) -> Result<Vec<u8>, EngineError> {
         let total: usize = values.iter().map(|value| 4 + value.len()).sum();
@@ -89,34 +104,34 @@ impl Page {
         }
         let rows = read_u32(head, 9).ok_or_else(|| damaged("no row count"))? as usize;
         let length = read_u32(head, 13).ok_or_else(|| damaged("no length"))? as usize;
-        let raw = DECODER.with_borrow_mut(|decoder| decoder.decompress(body, length));
-        let raw = raw.map_err(|error| damaged(&error.to_string()))?;
-        let mut ends = Vec::with_capacity(rows);
+        let raw = Self::decompress(body, length).map_err(|error| damaged(&error.to_string()))?;
+        let mut values = Vec::with_capacity(rows);
         let mut end = rows * 4;
         for row in 0..rows {
+            let start = end;
             end += read_u32(&raw, row * 4).ok_or_else(|| damaged("short of lengths"))? as usize;
-            ends.push(end);
+            values.push(start as u32..end as u32);
         }
         if raw.len() != end {
             return Err(damaged("lengths do not add up"));
         }
-        Ok(Self { raw: raw.into(), rows, ends: ends.into() })
+        Ok(Self { raw: raw.into(), values: values.into(), keys: None })
     }
 
     /// How many rows the page was written with.
     pub fn rows(&self) -> usize {
-        self.rows
+        self.values.len()
     }
 
     /// Bytes in memory.
     pub fn bytes(&self) -> usize {
-        self.raw.len() + self.ends.len() * size_of::<usize>()
+        self.raw.len() + size_of_val(&*self.values) + self.keys.as_ref().map_or(0, |keys| keys.heap_bytes() as usize)
     }
 
     /// The value at `position`.
     pub(super) fn value(&self, position: usize) -> Option<Value> {
-        let end = *self.ends.get(position)?;
-        let start = if position == 0 { self.rows * 4 } else { self.ends[position - 1] };
+        let range = self.values.get(position)?;
+        let (start, end) = (range.start as usize, range.end as usize);
         if end - start <= COPY_BYTES_MAX {
             return Some(Value::copy_from_slice(&self.raw[start..end]));
         }

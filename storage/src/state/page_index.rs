@@ -1,57 +1,115 @@
-//! What was spilled, known exactly: pages that do not overlap, their keys, and which rows still count.
+//! What is on disk: pages that do not overlap, their keys, and which rows still count.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bravo_model::Key;
 
 use super::page::PageId;
 use super::page_keys::PageKeys;
+use super::saved::SavedPiece;
 
 /// What an entry costs beside its keys.
 const META_OVERHEAD: u64 = 256;
+/// And what is kept for a piece here, in the snapshot's index and among the changes.
+const PIECE_OVERHEAD: u64 = 384;
 
 /// One page as the index knows it.
 #[derive(Clone)]
 pub(super) struct PageMeta {
     pub(super) id: PageId,
-    pub(super) keys: PageKeys,
-    last: Key,
+    /// Where its rows are, if not in the engine.
+    piece: Option<Arc<dyn SavedPiece>>,
+    first: Key,
+    /// Its last key; or where the next piece begins, while its keys are not known.
+    end: Bound<Key>,
+    /// Those of a piece are read when a row in its range is first written or removed.
+    keys: Option<Arc<PageKeys>>,
+    /// A bit for each row; empty while the keys are not known.
     dead: Box<[u64]>,
+    rows: usize,
     live: usize,
 }
 
 impl PageMeta {
+    /// A page of the engine.
     pub(super) fn new(id: PageId, keys: &[Key]) -> Self {
-        Self {
-            id,
-            last: keys.last().copied().unwrap_or(Key::new(&[])),
-            keys: PageKeys::new(keys),
-            dead: vec![0; keys.len().div_ceil(64)].into(),
-            live: keys.len(),
+        let (first, rows) = (keys.first().copied().unwrap_or(Key::LOWEST), keys.len());
+        let end = Bound::Included(first);
+        let mut page = Self { id, piece: None, first, end, keys: None, dead: [].into(), rows, live: rows };
+        page.learn(Arc::new(PageKeys::new(keys)));
+        page
+    }
+
+    /// A piece of a snapshot, with rows from `first` to before `end`.
+    pub(super) fn of_piece(first: Key, end: Key, piece: Arc<dyn SavedPiece>) -> Self {
+        let (rows, end) = (piece.rows(), Bound::Excluded(end));
+        Self { id: PageId::fresh(), piece: Some(piece), first, end, keys: None, dead: [].into(), rows, live: rows }
+    }
+
+    fn learn(&mut self, keys: Arc<PageKeys>) {
+        self.end = Bound::Included(keys.len().checked_sub(1).map_or(self.first, |last| keys.key(last)));
+        self.dead = vec![0; keys.len().div_ceil(64)].into();
+        self.keys = Some(keys);
+    }
+
+    pub(super) fn first(&self) -> &Key {
+        &self.first
+    }
+
+    pub(super) fn piece(&self) -> Option<&Arc<dyn SavedPiece>> {
+        self.piece.as_ref()
+    }
+
+    pub(super) fn keys(&self) -> Option<&Arc<PageKeys>> {
+        self.keys.as_ref()
+    }
+
+    /// How many rows it was written with.
+    pub(super) fn rows(&self) -> usize {
+        self.rows
+    }
+
+    /// Whether its range goes up to `key`, or beyond.
+    pub(super) fn reaches(&self, key: &Key) -> bool {
+        match &self.end {
+            Bound::Included(last) => key <= last,
+            Bound::Excluded(end) => key < end,
+            Bound::Unbounded => true,
         }
     }
 
-    pub(super) fn last(&self) -> &Key {
-        &self.last
+    /// Whether all of its range has `from <= key < to`.
+    pub(super) fn lies_within(&self, from: &Key, to: &Key) -> bool {
+        self.first >= *from && !self.reaches(to)
     }
 
     pub(super) fn is_live(&self, position: usize) -> bool {
-        self.dead[position / 64] & (1 << (position % 64)) == 0
+        self.dead.get(position / 64).is_none_or(|dead| dead & (1 << (position % 64)) == 0)
+    }
+
+    /// The first position from this one on that still counts.
+    pub(super) fn next_live(&self, mut position: usize) -> Option<usize> {
+        while let Some(dead) = self.dead.get(position / 64) {
+            let passed = (dead >> (position % 64)).trailing_ones() as usize;
+            let is_in_this_word = passed < 64 - position % 64;
+            position += passed;
+            if is_in_this_word {
+                break;
+            }
+        }
+        (position < self.rows).then_some(position)
     }
 
     /// Rows that still count are so few that the page is not worth its place.
     pub(super) fn is_sparse(&self) -> bool {
-        self.live * 4 < self.keys.len()
-    }
-
-    /// The positions that still count.
-    pub(super) fn live_positions(&self) -> impl Iterator<Item = usize> + '_ {
-        (0..self.keys.len()).filter(|position| self.is_live(*position))
+        self.live * 4 < self.rows
     }
 
     fn bytes(&self) -> u64 {
-        META_OVERHEAD + self.keys.heap_bytes() + self.dead.len() as u64 * 8
+        let overhead = META_OVERHEAD + if self.piece.is_some() { PIECE_OVERHEAD } else { 0 };
+        overhead + self.keys.as_ref().map_or(0, |keys| keys.heap_bytes()) + self.dead.len() as u64 * 8
     }
 }
 
@@ -63,30 +121,32 @@ pub(super) enum Killed {
     Row,
     /// The page has few live rows left; this is its first key.
     Sparse(Key),
-    /// It was the last row; the page left the index.
-    Page(PageId),
+    /// It was the last row of the page with this first key.
+    Page(Key),
 }
 
-/// All pages of a store, by first key.
-#[derive(Clone, Default)]
+/// All pages of a store. Each has rows of one table.
+#[derive(Clone)]
 pub(super) struct PageIndex {
-    pages: BTreeMap<Key, PageMeta>,
-    by_tag: BTreeMap<u8, usize>,
+    tables: Box<[BTreeMap<Key, PageMeta>; 256]>,
+    count: usize,
     live: usize,
     bytes: u64,
 }
 
-impl PageIndex {
-    pub(super) fn is_empty(&self) -> bool {
-        self.pages.is_empty()
+impl Default for PageIndex {
+    fn default() -> Self {
+        Self { tables: Box::new([const { BTreeMap::new() }; 256]), count: 0, live: 0, bytes: 0 }
     }
+}
 
+impl PageIndex {
     /// How many pages there are.
     pub(super) fn len(&self) -> usize {
-        self.pages.len()
+        self.count
     }
 
-    /// How many spilled rows still count.
+    /// How many rows in pages still count.
     pub(super) fn live(&self) -> usize {
         self.live
     }
@@ -95,31 +155,31 @@ impl PageIndex {
         self.bytes
     }
 
-    /// Whether any page has rows of `key`'s table: false for all hot tables, at almost no cost.
-    pub(super) fn has_tag_of(&self, key: &Key) -> bool {
-        !self.by_tag.is_empty() && self.by_tag.contains_key(&key.tag())
+    fn table(&self, key: &Key) -> &BTreeMap<Key, PageMeta> {
+        &self.tables[usize::from(key.tag())]
     }
 
-    /// The page whose range of keys covers `key`, with its first key.
-    pub(super) fn covering(&self, key: &Key) -> Option<(&Key, &PageMeta)> {
-        self.pages.range(..=key).next_back().filter(|(_, page)| page.last >= *key)
+    /// The page with this first key.
+    pub(super) fn at(&self, first: &Key) -> Option<&PageMeta> {
+        self.table(first).get(first)
     }
 
-    /// The greatest page whose first key is below `key`.
+    /// The page whose range of keys covers `key`.
+    pub(super) fn covering(&self, key: &Key) -> Option<&PageMeta> {
+        let table = self.table(key);
+        // Most keys are of a table without pages, or newer than all that is on disk.
+        table.last_key_value().filter(|(_, last)| last.reaches(key))?;
+        table.range(..=key).next_back().map(|(_, page)| page).filter(|page| page.reaches(key))
+    }
+
+    /// The greatest page of the table whose first key is below `key`.
     pub(super) fn below(&self, key: &Key) -> Option<&PageMeta> {
-        self.pages.range(..key).next_back().map(|(_, page)| page)
+        self.table(key).range(..key).next_back().map(|(_, page)| page)
     }
 
-    /// The first key of the lowest page above `key`.
+    /// The first key of the table's lowest page above `key`.
     pub(super) fn above(&self, key: &Key) -> Option<&Key> {
-        self.pages.range((Bound::Excluded(key), Bound::Unbounded)).next().map(|(first, _)| first)
-    }
-
-    /// The page and the position where `key` still counts.
-    pub(super) fn find(&self, key: &Key) -> Option<(&PageMeta, usize)> {
-        let (_, page) = self.covering(key)?;
-        let position = page.keys.find(key).ok()?;
-        page.is_live(position).then_some((page, position))
+        self.table(key).range((Bound::Excluded(key), Bound::Unbounded)).next().map(|(first, _)| first)
     }
 
     /// The pages that may have rows with `from <= key`, and `key < to` if there is such an end.
@@ -128,68 +188,78 @@ impl PageIndex {
         from: &Key,
         to: Option<&Key>,
     ) -> impl Iterator<Item = &'a PageMeta> + use<'a> {
-        let start = self.covering(from).map_or(*from, |(first, _)| *first);
-        let end = match to {
-            Some(to) if *to <= start => Bound::Excluded(start),
-            Some(to) => Bound::Excluded(*to),
-            None => Bound::Unbounded,
-        };
-        self.pages.range((Bound::Included(start), end)).map(|(_, page)| page)
+        let (start, to) = (self.covering(from).map_or(*from, |page| page.first), to.copied());
+        let tags = usize::from(from.tag())..=usize::from(to.map_or(u8::MAX, |to| to.tag()));
+        let tables = self.tables.get(tags).unwrap_or_default().iter();
+        let pages = tables.flat_map(move |table| table.range(start..).map(|(_, page)| page));
+        pages.take_while(move |page| to.is_none_or(|to| page.first < to))
     }
 
     /// Whether a scan of this range has to look at pages.
     pub(super) fn overlaps(&self, from: &Key, to: &Key) -> bool {
-        let tags = from.tag()..=to.tag();
-        !self.by_tag.is_empty()
-            && self.by_tag.range(tags).next().is_some()
-            && self.overlapping(from, Some(to)).next().is_some()
+        self.count > 0 && self.overlapping(from, Some(to)).next().is_some()
+    }
+
+    /// All pages, in key order.
+    pub(super) fn all(&self) -> impl Iterator<Item = &PageMeta> {
+        self.tables.iter().flat_map(BTreeMap::values)
     }
 
     pub(super) fn insert(&mut self, page: PageMeta) {
-        let first = page.keys.key(0);
+        self.count += 1;
         self.live += page.live;
         self.bytes += page.bytes();
-        *self.by_tag.entry(first.tag()).or_default() += 1;
-        self.pages.insert(first, page);
+        self.tables[usize::from(page.first.tag())].insert(page.first, page);
     }
 
     pub(super) fn remove(&mut self, first: &Key) -> Option<PageMeta> {
-        let page = self.pages.remove(first)?;
+        let page = self.tables[usize::from(first.tag())].remove(first)?;
+        self.count -= 1;
         self.live -= page.live;
         self.bytes -= page.bytes();
-        if let Some(count) = self.by_tag.get_mut(&first.tag()) {
-            *count -= 1;
-            if *count == 0 {
-                self.by_tag.remove(&first.tag());
-            }
-        }
         Some(page)
     }
 
-    /// The row under `key` no longer counts.
+    /// From now on the keys of the page that begins with `first` are in memory.
+    pub(super) fn learn(&mut self, first: &Key, keys: Arc<PageKeys>) {
+        if let Some(mut page) = self.remove(first) {
+            page.learn(keys);
+            self.insert(page);
+        }
+    }
+
+    /// The row under `key` no longer counts. The keys of its page must be known.
     pub(super) fn kill(&mut self, key: &Key) -> Killed {
-        let Some((first, page)) = self.pages.range_mut(..=key).next_back() else { return Killed::Absent };
-        if page.last < *key {
-            return Killed::Absent;
-        }
-        let Ok(position) = page.keys.find(key) else { return Killed::Absent };
-        if !page.is_live(position) {
-            return Killed::Absent;
-        }
+        let table = &mut self.tables[usize::from(key.tag())];
+        let Some((_, page)) = table.range_mut(..=key).next_back() else { return Killed::Absent };
+        let position = page.keys.as_ref().and_then(|keys| keys.find(key).ok());
+        let Some(position) = position.filter(|position| page.is_live(*position)) else { return Killed::Absent };
         page.dead[position / 64] |= 1 << (position % 64);
         page.live -= 1;
         self.live -= 1;
-        let first = *first;
-        if page.live == 0 {
-            let id = page.id;
-            self.remove(&first);
-            return Killed::Page(id);
+        match page.live {
+            0 => Killed::Page(page.first),
+            _ if page.is_sparse() => Killed::Sparse(page.first),
+            _ => Killed::Row,
         }
-        if page.is_sparse() { Killed::Sparse(first) } else { Killed::Row }
     }
+}
 
-    /// The ids of all pages.
-    pub(super) fn ids(&self) -> impl Iterator<Item = PageId> + '_ {
-        self.pages.values().map(|page| page.id)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_row_that_counts_is_found_across_words() {
+        let keys: Vec<Key> = (0..200).map(|n| Key::new(&[1, n])).collect();
+        let mut index = PageIndex::default();
+        index.insert(PageMeta::new(PageId::fresh(), &keys));
+        for position in (3..130).chain(131..132).chain(190..200) {
+            index.kill(&keys[position]);
+        }
+        let page = index.at(&keys[0]).unwrap();
+        for from in 0..=200 {
+            assert_eq!(page.next_live(from), (from..200).find(|position| page.is_live(*position)), "from {from}");
+        }
     }
 }

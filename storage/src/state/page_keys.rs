@@ -1,9 +1,10 @@
-//! The exact keys of one spilled page, kept in memory.
+//! The exact keys of one page, kept in memory.
 //!
 //! Knowing them exactly means that a put, a delete or a read of an absent key never touches the
 //! engine. Neighbouring keys share most of their bytes, so that few bytes per row are kept.
 
 use std::cmp::Ordering;
+use std::ops::Deref;
 
 use bravo_model::Key;
 
@@ -13,7 +14,6 @@ const RESTART: usize = 16;
 const SHORT: usize = 3;
 
 /// Sorted keys: their common prefix once, then what is left of each.
-#[derive(Clone)]
 pub(super) struct PageKeys {
     prefix: Key,
     tails: Box<[u8]>,
@@ -21,7 +21,6 @@ pub(super) struct PageKeys {
     form: Form,
 }
 
-#[derive(Clone)]
 enum Form {
     /// Tails of one length, one after the other.
     Plain(usize),
@@ -38,21 +37,21 @@ impl PageKeys {
             _ => 0,
         };
         let prefix = keys.first().map_or(Key::new(&[]), |first| Key::new(&first.as_slice()[..shared]));
-        let rest = |key: &Key| key.as_slice()[shared..].to_vec();
+        let rests = || keys.iter().map(|key| &key.as_slice()[shared..]);
         let width = keys.first().map_or(0, |first| first.as_slice().len() - shared);
         let same = keys.iter().all(|key| key.as_slice().len() - shared == width);
         let (mut tails, mut starts) = (Vec::new(), Vec::new());
         let form = if same && width <= SHORT {
-            keys.iter().for_each(|key| tails.extend(rest(key)));
+            rests().for_each(|rest| tails.extend_from_slice(rest));
             Form::Plain(width)
         } else {
-            let mut before = Vec::new();
-            for (position, tail) in keys.iter().map(rest).enumerate() {
+            let mut before: &[u8] = &[];
+            for (position, tail) in rests().enumerate() {
                 let kept = if position % RESTART == 0 {
                     starts.push(tails.len() as u32);
                     0
                 } else {
-                    common_prefix(&before, &tail)
+                    common_prefix(before, tail)
                 };
                 tails.extend([kept as u8, (tail.len() - kept) as u8]);
                 tails.extend(&tail[kept..]);
@@ -69,12 +68,7 @@ impl PageKeys {
 
     /// The key at `position`, which must be below [`Self::len`].
     pub(super) fn key(&self, position: usize) -> Key {
-        self.walk().key(position)
-    }
-
-    /// For who asks for one key after the other.
-    pub(super) fn walk(&self) -> Walk<'_> {
-        Walk { keys: self, key: Building::new(&self.prefix), rest: &[], next: 0 }
+        Walk::new(self).key(position)
     }
 
     /// The position of `key`, or of the first key above it.
@@ -135,16 +129,20 @@ impl PageKeys {
 }
 
 /// A way through the keys of a page, quickest in their order.
-pub(super) struct Walk<'a> {
-    keys: &'a PageKeys,
+pub(super) struct Walk<K> {
+    keys: K,
     /// The one before `next`.
     key: Building,
-    /// What follows that one.
-    rest: &'a [u8],
+    /// Where the one after it is among the tails.
+    rest: usize,
     next: usize,
 }
 
-impl Walk<'_> {
+impl<K: Deref<Target = PageKeys>> Walk<K> {
+    pub(super) fn new(keys: K) -> Self {
+        Self { key: Building::new(&keys.prefix), keys, rest: 0, next: 0 }
+    }
+
     /// The key at `position`, which must be below the number of keys.
     pub(super) fn key(&mut self, position: usize) -> Key {
         let tails = &self.keys.tails;
@@ -153,11 +151,11 @@ impl Walk<'_> {
             Form::Front(starts) => {
                 let block = position / RESTART;
                 if !(block * RESTART + 1..=position + 1).contains(&self.next) {
-                    self.rest = &tails[starts[block] as usize..];
+                    self.rest = starts[block] as usize;
                     self.next = block * RESTART;
                 }
                 while self.next <= position {
-                    self.rest = self.key.read(self.rest);
+                    self.rest = tails.len() - self.key.read(&tails[self.rest..]).len();
                     self.next += 1;
                 }
             }
@@ -225,7 +223,7 @@ mod tests {
             for (position, key) in keys.iter().enumerate() {
                 assert_eq!(packed.key(position), *key);
             }
-            let mut walk = packed.walk();
+            let mut walk = Walk::new(&packed);
             for position in (0..keys.len()).chain((0..keys.len()).step_by(3)).chain((0..keys.len()).rev()) {
                 assert_eq!(walk.key(position), keys[position]);
             }

@@ -3,12 +3,14 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
-use bravo_model::Value;
+use bravo_model::{Key, Value};
 use parking_lot::Mutex;
 
 use super::engine::{Engine, EngineError};
 use super::page::{Page, PageId};
 use super::page_index::PageMeta;
+use super::page_keys::{PageKeys, Walk};
+use super::saved::SavedPiece;
 
 /// Keeps decoded pages for a while. Ids are unique in the process, so that one cache serves all
 /// groups of a node.
@@ -87,23 +89,64 @@ impl PageReader {
 
     /// The page, past the cache: a whole pass must not push out what is hot.
     pub(super) fn page_uncached(&self, meta: &PageMeta) -> Result<Page, EngineError> {
-        self.read(meta.id, meta.keys.len())
+        self.read(meta.id, meta.piece(), meta.rows())
     }
 
-    /// The page from the engine.
-    pub(super) fn read(&self, id: PageId, rows: usize) -> Result<Page, EngineError> {
-        let bytes = self.engine.get(&id.engine_key())?;
-        let bytes = bytes.ok_or_else(|| EngineError::Damaged(format!("page {} is missing", id.0)))?;
-        let page = Page::decode(id, &bytes)?;
+    /// The page from its piece of a snapshot, or else from the engine.
+    pub(super) fn read(
+        &self,
+        id: PageId,
+        piece: Option<&Arc<dyn SavedPiece>>,
+        rows: usize,
+    ) -> Result<Page, EngineError> {
+        let page = if let Some(piece) = piece {
+            self.engine.beside(&|| piece.read())?
+        } else {
+            let bytes = self.engine.get(&id.engine_key())?;
+            Page::decode(id, &bytes.ok_or_else(|| EngineError::Damaged(format!("page {} is missing", id.0)))?)?
+        };
         if page.rows() != rows {
             return Err(EngineError::Damaged(format!("page {} has another number of rows", id.0)));
         }
         Ok(page)
     }
 
-    /// One value of a page.
-    pub(super) fn value(&self, meta: &PageMeta, position: usize) -> Result<Value, EngineError> {
-        let missing = || EngineError::Damaged(format!("page {} has no row {position}", meta.id.0));
-        self.page(meta)?.value(position).ok_or_else(missing)
+    /// The keys of a page: from the index, or else from the page itself.
+    pub(super) fn keys(&self, meta: &PageMeta) -> Result<Arc<PageKeys>, EngineError> {
+        meta.keys().map_or_else(|| keys_of(meta, &*self.page(meta)?), |keys| Ok(keys.clone()))
     }
+
+    /// Where `key` is in the page, if it still counts there.
+    pub(super) fn position(&self, meta: &PageMeta, key: &Key) -> Option<usize> {
+        let found = match meta.keys() {
+            Some(keys) => keys.find(key),
+            None => self.keys(meta).map_err(|error| self.poison(error)).ok()?.find(key),
+        };
+        found.ok().filter(|position| meta.is_live(*position))
+    }
+
+    /// The value under `key`, if the page has it.
+    pub(super) fn get(&self, meta: &PageMeta, key: &Key) -> Option<Value> {
+        let position = self.position(meta, key)?;
+        let value = self.page(meta).and_then(|page| value_of(meta.id, &page, position));
+        value.map_err(|error| self.poison(error)).ok()
+    }
+}
+
+/// The keys of a page that was read.
+pub(super) fn keys_of(meta: &PageMeta, page: &Page) -> Result<Arc<PageKeys>, EngineError> {
+    let keys = meta.keys().or(page.keys.as_ref()).cloned();
+    keys.ok_or_else(|| EngineError::Damaged(format!("page {} has no keys", meta.id.0)))
+}
+
+/// One value of a page that was read.
+pub(super) fn value_of(id: PageId, page: &Page, position: usize) -> Result<Value, EngineError> {
+    page.value(position).ok_or_else(|| EngineError::Damaged(format!("page {} has no row {position}", id.0)))
+}
+
+/// The rows of a page that was read, as far as they still count.
+pub(super) fn live_rows(meta: &PageMeta, page: &Page) -> Result<Vec<(Key, Value)>, EngineError> {
+    let mut keys = Walk::new(keys_of(meta, page)?);
+    let positions = std::iter::successors(meta.next_live(0), |position| meta.next_live(position + 1));
+    positions.map(|position| Ok((keys.key(position), value_of(meta.id, page, position)?))).collect()
 }

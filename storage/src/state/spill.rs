@@ -1,6 +1,6 @@
 //! Moving cold rows to the engine, as compressed pages of neighbouring rows.
 //!
-//! A sweep goes through the spillable tables, coldest first, each from the end where its coldest rows are:
+//! A sweep first lets go of what the newest snapshot has (see [`super::saved`]). Then it goes through the spillable tables, coldest first, each from the end where its coldest rows are:
 //! of what is over the oldest, of what waits the last to be served. It stops when memory is an eighth below
 //! its budget. Pages never overlap: a run of rows ends where a page begins, and rows that came up inside a
 //! page's range wait until there are enough of them to write that page anew. A table of which few rows were cold is
@@ -15,8 +15,11 @@ use super::layer::{self, Slot};
 use super::options::{End, SpillTable};
 use super::page::{Page, PageId};
 use super::page_index::PageMeta;
+use super::reader;
 use super::store::StateStore;
 
+/// Pieces of a snapshot whose rows one step lets go of.
+const PIECES_MAX: usize = 8;
 /// Runs looked at by one step at most, so that a step over many poor runs stays short.
 const RUNS_MAX: usize = 256;
 /// Rows looked at for one run at most, so that a step among rows that are all needed stays short.
@@ -60,6 +63,11 @@ struct Past {
 }
 
 impl Sweep {
+    /// There is a new snapshot: what the last sweep found says nothing about the next.
+    pub(super) fn wake(&mut self) {
+        self.rest_until = 0;
+    }
+
     /// Back to the first table.
     fn rewind(&mut self, running: bool, rest_until: u64) {
         *self = Self { running, rest_until, tables: std::mem::take(&mut self.tables), ..Self::default() };
@@ -143,12 +151,32 @@ impl StateStore {
             }
             self.sweep.running = true;
         }
-        let moved = self.plan().and_then(|plan| self.execute(plan));
-        moved.unwrap_or_else(|error| {
+        self.spill_step().unwrap_or_else(|error| {
             self.reader.poison(error);
             self.sweep.rewind(false, 0);
             0
         })
+    }
+
+    fn spill_step(&mut self) -> Result<usize, EngineError> {
+        let mut moved = None;
+        for _ in 0..PIECES_MAX {
+            let Some(rows) = self.shed()? else { break };
+            moved = Some(moved.unwrap_or(0) + rows);
+            if self.bytes() <= self.low_water() {
+                break;
+            }
+        }
+        moved.map_or_else(|| self.plan().and_then(|plan| self.execute(plan)), Ok)
+    }
+
+    /// Writes the rows of the page that begins with `first` to the engine.
+    pub(super) fn move_to_engine(&mut self, first: &Key) -> Result<(), EngineError> {
+        let mut plan = Plan::default();
+        if let Some(page) = self.pages.at(first) {
+            self.rewrite(page, Vec::new(), &mut plan)?;
+        }
+        self.execute(plan).map(drop)
     }
 
     /// Where a sweep stops.
@@ -199,20 +227,20 @@ impl StateStore {
         let (page_rows, page_bytes) = (self.options.page_rows, self.options.page_bytes);
         let Some(next) = self.unseen(table).next().map(|(key, _)| *key) else { return Ok(false) };
         let pages = self.pages.clone();
-        if let Some((first, page)) = pages.covering(&next) {
-            let within = |key: &Key| *key >= *first && *key <= *page.last();
+        if let Some(page) = pages.covering(&next) {
+            let within = |key: &Key| key >= page.first() && page.reaches(key);
             let run = self.run(table, within, self.options.spill_batch, self.options.spill_bytes);
             plan.full = run.cut;
             self.sweep.saw(&run);
             if run.rows.len() >= self.options.page_rows_min {
-                self.rewrite(page, first, run.rows, plan)?;
+                self.rewrite(page, run.rows, plan)?;
             }
             return Ok(true);
         }
         let run = match table.coldest {
             End::High => {
-                let bottom = pages.below(&next).map(|page| *page.last());
-                self.run(table, |key| bottom.is_none_or(|bottom| *key > bottom), page_rows, page_bytes)
+                let below = pages.below(&next);
+                self.run(table, |key| below.is_none_or(|page| !page.reaches(key)), page_rows, page_bytes)
             }
             End::Low => {
                 let top = pages.above(&next).copied();
@@ -276,22 +304,13 @@ impl StateStore {
     }
 
     /// Writes a page anew with the rows that came up inside its range.
-    fn rewrite(
-        &self,
-        old: &PageMeta,
-        first: &Key,
-        rows: Vec<(Key, Value)>,
-        plan: &mut Plan,
-    ) -> Result<(), EngineError> {
+    fn rewrite(&self, old: &PageMeta, rows: Vec<(Key, Value)>, plan: &mut Plan) -> Result<(), EngineError> {
         let page = self.reader.page_uncached(old).inspect_err(|error| self.reader.poison(error.clone()))?;
         plan.move_out(&rows);
-        plan.replaced.push(*first);
-        plan.batch.push((old.id.engine_key(), None));
+        plan.replaced.push(*old.first());
+        plan.batch.extend(old.piece().is_none().then(|| (old.id.engine_key(), None)));
         let mut all = rows;
-        for position in old.live_positions() {
-            let missing = || EngineError::Damaged(format!("page {} has no row {position}", old.id.0));
-            all.push((old.keys.key(position), page.value(position).ok_or_else(missing)?));
-        }
+        all.extend(reader::live_rows(old, &page)?);
         all.sort_unstable_by_key(|(key, _)| *key);
         // In equal parts, so that each has room for what comes up in it later.
         let bytes: usize = all.iter().map(|(_, value)| value.len()).sum();

@@ -1,4 +1,4 @@
-//! Rows that moved to the engine, found under the store's lock and read without it.
+//! Rows that moved to disk, found under the store's lock and read without it.
 
 use std::sync::Arc;
 
@@ -8,14 +8,15 @@ use serde::{Deserialize, Serialize};
 use super::engine::EngineError;
 use super::page::PageId;
 use super::page_index::PageMeta;
-use super::reader::PageReader;
+use super::reader::{self, PageReader};
+use super::saved::SavedPiece;
 use super::store::StateStore;
 
 /// Where a row is at one moment.
 pub enum Place {
     /// In memory: this is its value.
     Memory(Value),
-    /// In a page of the engine.
+    /// In a page on disk.
     Engine(SpilledRow),
     /// There is no such row.
     Nowhere,
@@ -27,6 +28,7 @@ pub enum Place {
 pub struct SpilledRow {
     reader: Arc<PageReader>,
     page: PageId,
+    piece: Option<Arc<dyn SavedPiece>>,
     rows: usize,
     position: usize,
 }
@@ -41,7 +43,12 @@ pub struct RowId {
 }
 
 impl StateStore {
-    /// Where the row is now. Reads no disk.
+    /// The row, if it is in memory.
+    pub fn resident(&self, key: &Key) -> Option<&Value> {
+        self.slot(key)?.as_ref()
+    }
+
+    /// Where the row is now. Reads the disk only for a piece of a snapshot whose keys are not in memory.
     pub fn place(&self, key: &Key) -> Place {
         match self.slot(key) {
             Some(Some(value)) => Place::Memory(value.clone()),
@@ -56,7 +63,7 @@ impl StateStore {
 
 impl SpilledRow {
     fn new(reader: Arc<PageReader>, page: &PageMeta, position: usize) -> Self {
-        Self { reader, page: page.id, rows: page.keys.len(), position }
+        Self { reader, page: page.id, piece: page.piece().cloned(), rows: page.rows(), position }
     }
 
     /// What no other value has.
@@ -69,11 +76,10 @@ impl SpilledRow {
         self.reader.cache.get(self.page)?.value(self.position)
     }
 
-    /// Reads the page from the engine, where it may have to wait for the disk.
+    /// Reads the page, for which it may have to wait for the disk.
     pub fn read(&self) -> Result<Value, EngineError> {
-        let page = Arc::new(self.reader.read(self.page, self.rows)?);
+        let page = Arc::new(self.reader.read(self.page, self.piece.as_ref(), self.rows)?);
         self.reader.cache.insert(self.page, page.clone());
-        let missing = || EngineError::Damaged(format!("page {} has no row {}", self.page.0, self.position));
-        page.value(self.position).ok_or_else(missing)
+        reader::value_of(self.page, &page, self.position)
     }
 }

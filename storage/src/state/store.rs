@@ -14,6 +14,7 @@ use super::options::StateOptions;
 use super::page::PageId;
 use super::page_index::{Killed, PageIndex, PageMeta};
 use super::reader::PageReader;
+use super::saved::Newest;
 use super::spill::Sweep;
 
 /// The rows of one Raft group.
@@ -41,7 +42,8 @@ pub struct StateStore {
     pub(super) sweep: Sweep,
     pub(super) applied: u64,
     /// Where rows were written or removed since the last snapshots.
-    changes: Changes,
+    pub(super) changes: Changes,
+    pub(super) newest: Option<Newest>,
 }
 
 impl StateStore {
@@ -70,6 +72,7 @@ impl StateStore {
             sweep: Sweep::default(),
             applied: 0,
             changes: Changes::default(),
+            newest: None,
         }
     }
 
@@ -85,19 +88,6 @@ impl StateStore {
         Frozen::new(self.pages.clone(), layers, self.reader.clone(), (changes, self.changes.moment()))
     }
 
-    /// A snapshot of `view` is in pieces that begin with these keys, in order: from now on changes are told apart by
-    /// piece, and so are those since the view.
-    pub fn divide(&mut self, first_keys: impl Iterator<Item = Key>, view: &Frozen) {
-        let below = self.frozen.iter().position(|layer| view.ends_with(layer));
-        let newer = self.frozen.iter().skip(below.map_or(0, |below| below + 1)).map(Arc::as_ref);
-        let newer: Vec<&Layer> = newer.chain(&self.draining).chain([&self.active]).collect();
-        let is_changed = |from: &Key, to: Option<&Key>| {
-            // Other contents took the place of those that the view is of.
-            below.is_none() || newer.iter().any(|layer| layer.range(from, to).next().is_some())
-        };
-        self.changes.divide(first_keys, view.changes(), is_changed);
-    }
-
     /// Bytes held in memory: rows with their overhead in all layers, and the index of pages.
     pub fn bytes(&self) -> u64 {
         let draining = self.draining.as_ref().map_or(0, Layer::bytes);
@@ -105,12 +95,12 @@ impl StateStore {
         self.active.bytes() + draining + frozen + self.pages.bytes()
     }
 
-    /// How many rows are in pages of the engine.
+    /// How many rows are in pages, of the engine or of snapshots.
     pub fn spilled_rows(&self) -> usize {
         self.pages.live()
     }
 
-    /// How many pages the engine holds for this store.
+    /// How many such pages there are.
     pub fn spilled_pages(&self) -> usize {
         self.pages.len()
     }
@@ -159,8 +149,13 @@ impl StateStore {
 
     /// A row in a page no longer counts, since the layer that is now the lowest says otherwise.
     pub(super) fn kill(&mut self, key: &Key) {
-        if self.spilled(key).is_none() {
-            return;
+        let Some(page) = self.pages.covering(key) else { return };
+        if page.keys().is_none() {
+            let first = *page.first();
+            match self.reader.keys(page) {
+                Ok(keys) => Arc::make_mut(&mut self.pages).learn(&first, keys),
+                Err(error) => return self.reader.poison(error),
+            }
         }
         match Arc::make_mut(&mut self.pages).kill(key) {
             Killed::Absent | Killed::Row => {}
@@ -169,10 +164,15 @@ impl StateStore {
                     self.sparse.push_back(first);
                 }
             }
-            Killed::Page(id) => {
-                self.reader.cache.remove(id);
-                self.dead.push(id);
-            }
+            Killed::Page(first) => self.forget_page(&first),
+        }
+    }
+
+    /// The page that begins with `first` is not needed any more.
+    pub(super) fn forget_page(&mut self, first: &Key) {
+        if let Some(page) = Arc::make_mut(&mut self.pages).remove(first) {
+            self.reader.cache.remove(page.id);
+            self.dead.extend(page.piece().is_none().then_some(page.id));
         }
     }
 
@@ -184,7 +184,8 @@ impl StateStore {
 
     /// The page and the position of a row that no layer has a word on.
     pub(super) fn spilled(&self, key: &Key) -> Option<(&PageMeta, usize)> {
-        if self.pages.has_tag_of(key) { self.pages.find(key) } else { None }
+        let page = self.pages.covering(key)?;
+        Some((page, self.reader.position(page, key)?))
     }
 }
 
@@ -193,8 +194,7 @@ impl Read for StateStore {
         if let Some(slot) = self.slot(key) {
             return slot.clone();
         }
-        let (page, position) = self.spilled(key)?;
-        self.reader.value(page, position).map_err(|error| self.reader.poison(error)).ok()
+        self.reader.get(self.pages.covering(key)?, key)
     }
 
     fn scan(&self, from: &Key, to: &Key, visit: &mut dyn FnMut(&Key, &Value) -> bool) {
@@ -231,7 +231,7 @@ impl Txn for StateStore {
             draining.remove(&key);
         }
         self.active.put(key, Some(value));
-        if self.frozen.is_empty() && !self.pages.is_empty() {
+        if self.frozen.is_empty() {
             self.kill(&key);
         }
     }
@@ -243,9 +243,7 @@ impl Txn for StateStore {
         }
         if self.frozen.is_empty() {
             self.active.remove(key);
-            if !self.pages.is_empty() {
-                self.kill(key);
-            }
+            self.kill(key);
         } else if self.is_below(key) {
             self.active.put(*key, None);
         } else {

@@ -4,6 +4,7 @@
 
 mod abuse;
 mod artifacts;
+mod backlog;
 mod backups;
 mod bulk;
 mod cancels;

@@ -20,6 +20,7 @@ use super::machine::Machine;
 use super::network::NetworkFactory;
 use super::proposer::{ProposeError, Proposer, ProposerOptions, unconfirmed};
 use super::replica::Replica;
+use super::scrub;
 use crate::members::Member;
 use crate::raft_types::runtime::guarded;
 use crate::raft_types::{Batch, TypeConfig};
@@ -81,6 +82,7 @@ impl Group {
         tasks: &Tasks,
     ) -> anyhow::Result<Self> {
         let machine = Machine::new(replica.clone(), options.snapshots);
+        let newest = machine.newest();
         let raft = Raft::new(replica.node, options.raft, network, RaftLog::new(log.clone()), machine);
         let raft = guarded(tasks, replica.group, raft).await?;
         let proposer = Proposer::start(raft.clone(), replica.clone(), options.proposer, tasks);
@@ -88,6 +90,7 @@ impl Group {
         let name = group_name(group.replica.group);
         tasks.spawn_essential(format!("watching the leader of {name}"), group.clone().follow_leader());
         tasks.spawn_essential(format!("timers of {name}"), group.clone().run_timer());
+        tasks.spawn_essential(format!("checking the snapshot of {name}"), scrub::run(group.replica.clone(), newest));
         Ok(group)
     }
 

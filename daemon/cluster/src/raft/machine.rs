@@ -43,7 +43,7 @@ pub struct Machine {
 type PutOff = Arc<Mutex<Option<Instant>>>;
 
 /// The newest snapshot that was written or loaded here: the base of the next one, and what followers are sent.
-type Newest = Arc<Mutex<Option<Base>>>;
+pub(super) type Newest = Arc<Mutex<Option<Base>>>;
 
 /// Writes the snapshot of one frozen moment.
 pub struct SnapshotBuilder {
@@ -85,6 +85,11 @@ impl Machine {
     pub fn new(replica: Arc<Replica>, snapshots: PathBuf) -> Self {
         let (newest, put_off) = (Newest::default(), PutOff::default());
         Self { replica, snapshots, applied: None, membership: StoredMembership::default(), newest, put_off }
+    }
+
+    /// The newest snapshot, now and later.
+    pub(super) fn newest(&self) -> Newest {
+        self.newest.clone()
     }
 
     /// Whether snapshots are postponed because the disk is full. None is begun meanwhile, since a frozen view that
@@ -151,9 +156,9 @@ impl Machine {
     }
 
     fn load(&mut self, meta: Meta, file: SnapshotFile) -> io::Result<()> {
-        // Beside the old state, which goes on answering: this may take seconds.
+        // Beside the old state, which goes on answering.
         let mut next = self.replica.state.read().successor();
-        next.fill(file.rows()).map_err(|error| {
+        file.fill(&mut next).map_err(|error| {
             self.replica.fail_with(&format!("a snapshot could not be loaded: {error}"));
             io::Error::other(error)
         })?;
@@ -164,7 +169,7 @@ impl Machine {
         let mut state = self.replica.state.write();
         state.replace(next);
         let view = state.freeze();
-        state.divide(file.first_keys(), &view);
+        state.saved(Arc::new(file.clone()), &view);
         *self.newest.lock() = Some(Base { file, moment: view.moment() });
         drop(view);
         let now = bravo_model::view::now(&*state);
@@ -289,7 +294,7 @@ impl SnapshotBuilder {
         let mut state = self.replica.state.write();
         let mut newest = self.newest.lock();
         if newest.as_ref().is_none_or(|newest| newest.file.name() < file.name()) {
-            state.divide(file.first_keys(), &self.frozen);
+            state.saved(Arc::new(file.clone()), &self.frozen);
             *newest = Some(Base { file: file.clone(), moment: self.frozen.moment() });
         }
     }

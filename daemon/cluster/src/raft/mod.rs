@@ -19,6 +19,7 @@ mod payloads;
 pub mod proposer;
 pub mod replay;
 pub mod replica;
+mod scrub;
 pub mod spill_order;
 pub mod state;
 mod timer;

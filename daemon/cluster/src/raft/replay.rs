@@ -55,7 +55,7 @@ pub fn replay(data: &DataDir, log: &SharedLog, group: GroupId, mut state: StateS
     let (mut last, mut membership) = (None, Default::default());
     if let Some(file) = SnapshotFile::look(&data.snapshot(), group)? {
         let meta = read_meta(&file)?;
-        state.fill(file.rows())?;
+        file.fill(&mut state)?;
         (last, membership) = (meta.last_log_id, meta.last_membership.membership().clone());
     }
     rules::of(&state).must_be_known().map_err(anyhow::Error::msg)?;

@@ -1,9 +1,9 @@
 //! Which rows of a group's state move to disk when memory is short, the first ones first: history, then what
-//! workflows were made of, then the end of a backlog.
+//! workflows were made of, then the end of a backlog. This is for rows that no snapshot has yet.
 
 use bravo_model::table::{self, tag};
 use bravo_model::{JobState, Key, Value, view};
-use bravo_storage::state::{Place, SpillTable, StateStore};
+use bravo_storage::state::{SpillTable, StateStore};
 
 /// So many jobs that are over are worth looking for among those that wait.
 const OVER_WORTH: usize = 4_096;
@@ -40,6 +40,20 @@ pub fn tables() -> Vec<SpillTable> {
         SpillTable::oldest(tag::OUTPUT),
         SpillTable::oldest(tag::EDGE),
         SpillTable::oldest(tag::TASK_BY_ID),
+        // What says which job is next, when nothing else is left.
+        SpillTable::last(tag::STATE),
+        SpillTable::last(tag::JOB),
+        SpillTable::last(tag::READY),
+        SpillTable::last(tag::PARKED),
+        SpillTable::last(tag::TURN),
+        SpillTable::oldest(tag::UNIQUE),
+        SpillTable::oldest(tag::HEAD),
+        SpillTable::oldest(tag::SLOT),
+        SpillTable::last(tag::RUN),
+        SpillTable::last(tag::WAIT),
+        SpillTable::last(tag::TASK_OF_JOB),
+        SpillTable::last(tag::TASK),
+        SpillTable::last(tag::WORKFLOW),
     ]
 }
 
@@ -76,11 +90,7 @@ fn is_journal_of_job_over(rows: &StateStore, key: &Key, _: &Value) -> bool {
 }
 
 fn is_over(rows: &StateStore, seq: u64) -> bool {
-    match rows.place(&table::by_seq(tag::JOB, seq)) {
-        Place::Memory(row) => view::is_job_over(&row),
-        Place::Engine(_) => true,
-        Place::Nowhere => false,
-    }
+    rows.resident(&table::by_seq(tag::JOB, seq)).is_none_or(|row| view::is_job_over(row))
 }
 
 /// STATE has the queue's number, then the state.
@@ -98,7 +108,7 @@ mod tests {
 
     use bravo_model::command::{Ack, Command, Entry, Envelope, Lease, NewJob};
     use bravo_model::{Name, Payload, Reply, apply};
-    use bravo_storage::state::{MemoryEngine, StateOptions};
+    use bravo_storage::state::{MemoryEngine, Place, StateOptions};
 
     use super::*;
 

@@ -172,7 +172,7 @@ impl StateStore {
     fn assert_settled(&self) {
         assert!(self.frozen.is_empty() && self.draining.is_none());
         for (key, slot) in self.active.range(&Key::new(&[]), None) {
-            assert!(slot.is_some() && self.pages.find(key).is_none());
+            assert!(slot.is_some() && self.spilled(key).is_none());
         }
     }
 }

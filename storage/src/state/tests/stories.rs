@@ -180,8 +180,8 @@ fn rows_that_come_and_go_within_the_budget_never_touch_the_engine_nor_leave_a_tr
 #[test]
 fn the_newest_backlog_is_spilled_first() {
     let store = filled(Arc::new(MemoryEngine::new()), 5000);
-    assert!(store.pages.find(&key(0)).is_none() && store.active.get(&key(0)).is_some());
-    assert!(store.pages.find(&key(4999)).is_some());
+    assert!(store.spilled(&key(0)).is_none() && store.active.get(&key(0)).is_some());
+    assert!(store.spilled(&key(4999)).is_some());
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn of_what_is_over_the_oldest_is_spilled_first_and_what_is_not_over_stays() {
         store.maintain();
     }
     while store.maintain().more {}
-    let spilled = |store: &StateStore, n: u32| store.pages.find(&row(n)).is_some();
+    let spilled = |store: &StateStore, n: u32| store.spilled(&row(n)).is_some();
     assert!((0..3000).all(|n| spilled(&store, n) != needed(n)));
     assert!(!spilled(&store, 4999));
     // What is not needed any more joins its neighbours when memory is short again.

@@ -21,7 +21,7 @@ pub fn preload(test: &str, name: &str) -> Option<String> {
 
 /// Whether a test has what it needs. Without it fails, unless `BRAVO_NO_ROOT=1` says that this is known; then it says
 /// so and is left out.
-fn may_run(test: &str, needs: &str, has: bool) -> bool {
+pub(super) fn may_run(test: &str, needs: &str, has: bool) -> bool {
     if has {
         return true;
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bravo_model::{Key, Value};
-use bravo_storage::state::{Engine, EngineError};
+use bravo_storage::state::{Engine, EngineError, Page};
 use parking_lot::Mutex;
 
 use super::aside;
@@ -102,6 +102,10 @@ impl Engine for Watched {
 
     fn bytes(&self) -> u64 {
         self.engine.bytes()
+    }
+
+    fn beside(&self, read: &dyn Fn() -> Result<Page, EngineError>) -> Result<Page, EngineError> {
+        self.calls.run(read)
     }
 }
 

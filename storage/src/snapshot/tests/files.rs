@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bravo_model::{Key, Txn, Value};
 
-use super::*;
+use super::super::*;
 use crate::state::{EngineError, Frozen, MemoryEngine, SpillTable, StateOptions, StateStore};
 
 fn row(n: u32) -> (Key, Value) {
@@ -217,16 +217,18 @@ impl Pair {
         let file = SnapshotWriter::write(self.dir.path(), 5, name, b"", &view, self.base.as_ref()).unwrap();
         let written = fs::metadata(file.path()).unwrap().len();
         happens(&mut self.store);
-        self.store.divide(file.first_keys(), &view);
+        self.store.saved(Arc::new(file.clone()), &view);
         self.base = Some(Base { file, moment: view.moment() });
         written
     }
 
     /// The store has the rows of this file, and the next snapshot may lean on it.
     fn load(&mut self, file: SnapshotFile) {
-        self.store.load(file.rows()).unwrap();
+        let mut next = self.store.successor();
+        file.fill(&mut next).unwrap();
+        self.store.replace(next);
         let view = self.store.freeze();
-        self.store.divide(file.first_keys(), &view);
+        self.store.saved(Arc::new(file.clone()), &view);
         self.base = Some(Base { file, moment: view.moment() });
     }
 

@@ -1,0 +1,248 @@
+//! Stores whose pages are pieces of their snapshots.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+
+use bravo_model::{Key, Read, Txn, Value};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::super::*;
+use crate::state::{Frozen, LocalPages, MemoryEngine, Place, Saved, SpillTable, StateOptions, StateStore};
+
+const GROUP: u32 = 5;
+/// The table whose rows have a kilobyte; those of the others have a few bytes.
+const LARGE: u8 = 2;
+
+fn key(tag: u8, n: u32) -> Key {
+    Key::new(&[&[tag], n.to_be_bytes().as_slice()].concat())
+}
+
+/// Bytes that do not get smaller.
+fn value(tag: u8, seed: u32) -> Value {
+    let mut bytes = vec![0; if tag == LARGE { 1_000 } else { seed as usize % 9 }];
+    StdRng::seed_from_u64(seed.into()).fill(bytes.as_mut_slice());
+    bytes.into()
+}
+
+/// A store with its snapshots, as a node has them.
+struct Node {
+    dir: tempfile::TempDir,
+    engine: Arc<MemoryEngine>,
+    store: StateStore,
+    base: Option<Base>,
+    index: u64,
+}
+
+impl Node {
+    fn new(memory_bytes_max: u64) -> Self {
+        let options = StateOptions {
+            memory_bytes_max,
+            spill_order: vec![SpillTable::last(LARGE), SpillTable::oldest(1)],
+            cache: Arc::new(LocalPages::new(8)),
+            ..StateOptions::default()
+        };
+        let engine = Arc::new(MemoryEngine::new());
+        let store = StateStore::new(engine.clone(), options);
+        Self { dir: tempfile::tempdir().unwrap(), engine, store, base: None, index: 0 }
+    }
+
+    fn put(&mut self, tag: u8, rows: impl Iterator<Item = u32>) {
+        rows.for_each(|n| self.store.put(key(tag, n), value(tag, n)));
+    }
+
+    fn settle(&mut self) {
+        while self.store.maintain().more {}
+    }
+
+    fn write(&mut self, view: &Frozen) -> SnapshotFile {
+        self.index += 1;
+        let name = SnapshotName::new(self.index, 1);
+        let file = SnapshotWriter::write(self.dir.path(), GROUP, name, b"", view, self.base.as_ref()).unwrap();
+        self.keep(file.clone(), view);
+        file
+    }
+
+    fn keep(&mut self, file: SnapshotFile, view: &Frozen) {
+        self.store.saved(Arc::new(file.clone()), view);
+        self.base = Some(Base { file, moment: view.moment() });
+    }
+
+    fn snapshot(&mut self) -> SnapshotFile {
+        let view = self.store.freeze();
+        self.write(&view)
+    }
+
+    fn restart(&mut self) {
+        let file = SnapshotFile::open(self.dir.path(), GROUP).unwrap().unwrap();
+        let mut next = self.store.successor();
+        file.fill(&mut next).unwrap();
+        self.store.replace(next);
+        let view = self.store.freeze();
+        self.keep(file, &view);
+    }
+}
+
+fn scanned(rows: &impl Read, from: &Key, to: &Key, max: usize) -> Vec<(Key, Value)> {
+    let mut found = Vec::new();
+    rows.scan(from, to, &mut |key, value| {
+        found.push((*key, value.clone()));
+        found.len() < max
+    });
+    found
+}
+
+fn all(rows: &impl Read) -> Vec<(Key, Value)> {
+    scanned(rows, &Key::LOWEST, &Key::new(&[9]), usize::MAX)
+}
+
+/// Does one thing to both, and compares what they answer.
+fn change_or_read(node: &mut Node, plain: &mut BTreeMap<Key, Value>, rng: &mut StdRng) {
+    let tag = rng.random_range(1..=3);
+    let (span, most) = if tag == LARGE { (3_000, 300) } else { (40_000, 4_000) };
+    let (from, count) = (rng.random_range(0..span), if rng.random() { 1 } else { rng.random_range(1..most) });
+    let keys = (from..from + count).step_by(rng.random_range(1..4)).map(|n| key(tag, n));
+    match rng.random_range(0..10) {
+        0..4 => keys.for_each(|key| {
+            let value = value(tag, rng.random());
+            node.store.put(key, value.clone());
+            plain.insert(key, value);
+        }),
+        4..6 => keys.for_each(|key| {
+            node.store.delete(&key);
+            plain.remove(&key);
+        }),
+        6..8 => keys.take(40).for_each(|key| {
+            let placed = match node.store.place(&key) {
+                Place::Memory(value) => Some(value),
+                Place::Engine(row) => Some(row.read().unwrap()),
+                Place::Nowhere => None,
+            };
+            let expected = plain.get(&key).cloned();
+            assert_eq!((&node.store.get(&key), &placed), (&expected, &expected), "{key:?}");
+            assert_eq!(node.store.contains(&key), expected.is_some());
+        }),
+        _ => {
+            let (from, to) = (key(tag, from), key(rng.random_range(tag..=3), rng.random_range(0..span)));
+            assert_eq!(scanned(&node.store, &from, &to, 3_000), scanned(plain, &from, &to, 3_000));
+        }
+    }
+}
+
+#[test]
+fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_map() {
+    for seed in 0..8 {
+        let (mut rng, mut plain) = (StdRng::seed_from_u64(seed), BTreeMap::new());
+        let mut node = Node::new(300_000 + seed * 400_000);
+        let (mut held, mut in_pieces, mut in_engine) = (None, 0, 0);
+        for _ in 0..600 {
+            match rng.random_range(0..100) {
+                0..70 => change_or_read(&mut node, &mut plain, &mut rng),
+                70..80 => drop(node.store.maintain()),
+                80..88 => node.settle(),
+                88..91 => held = Some((node.store.freeze(), plain.clone())),
+                91..99 => {
+                    // Now and then the store has gone on while the snapshot was written.
+                    let (view, then) = held.take().unwrap_or_else(|| (node.store.freeze(), plain.clone()));
+                    let file = node.write(&view);
+                    assert_eq!(all(&view), all(&then), "seed {seed}");
+                    assert_eq!(file.rows().map(Result::unwrap).collect::<Vec<_>>(), all(&then), "seed {seed}");
+                }
+                _ => {
+                    held = None;
+                    node.snapshot();
+                    node.restart();
+                }
+            }
+            in_engine = in_engine.max(node.engine.len());
+            in_pieces = in_pieces.max(node.store.spilled_pages().saturating_sub(node.engine.len()));
+        }
+        assert!(in_pieces > 5 && in_engine > 5, "too little in seed {seed}: {in_pieces} and {in_engine} pages");
+        assert_eq!(all(&node.store), all(&plain), "seed {seed}");
+        drop(held);
+        plain.keys().for_each(|key| node.store.delete(key));
+        node.settle();
+        node.store.health().unwrap();
+        assert_eq!((node.store.bytes(), node.engine.len()), (0, 0), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_backlog_far_beyond_memory_needs_no_engine_and_large_files_are_not_copied() {
+    const BUDGET: u64 = 6 << 20;
+    let mut node = Node::new(BUDGET);
+    for round in 0..40 {
+        // Table 3 is in no order of spilling.
+        for tag in [LARGE, 3] {
+            let rows = if tag == LARGE { 1_000 } else { 10_000 };
+            node.put(tag, round * rows..(round + 1) * rows);
+        }
+        node.snapshot();
+        node.settle();
+        assert!(node.store.bytes() <= BUDGET, "{} bytes in round {round}", node.store.bytes());
+    }
+    assert!(node.store.spilled_rows() > 400_000 && node.engine.is_empty());
+    assert_eq!(node.store.get(&key(LARGE, 17)), Some(value(LARGE, 17)));
+
+    node.put(LARGE, 40_000..130_000);
+    node.snapshot();
+    for round in 13..20 {
+        node.put(LARGE, round * 10_000..(round + 1) * 10_000);
+        let written = node.snapshot().bytes_written();
+        assert!(written < 100 << 20, "{written} bytes: a large file was copied");
+    }
+}
+
+#[test]
+fn a_start_leaves_a_large_snapshot_unread_and_its_damage_is_found_by_who_reads_it() {
+    let mut node = Node::new(1 << 20);
+    node.put(LARGE, 0..40_000);
+    let file = node.snapshot();
+    assert!(file.is_large());
+    assert_eq!(file.scrub(&Key::LOWEST, u64::MAX).unwrap(), None);
+    fs::OpenOptions::new().write(true).open(file.path()).unwrap().write_all_at(b"damage", 20_000_000).unwrap();
+
+    node.restart();
+    assert!(node.store.bytes() <= 1 << 20);
+    assert_eq!(node.store.get(&key(LARGE, 30_000)), Some(value(LARGE, 30_000)));
+    node.store.health().unwrap();
+
+    let is_told = |error: String| error.contains("1-1.snap is damaged: checksum mismatch");
+    let next = file.scrub(&Key::LOWEST, 10_000_000).unwrap().expect("there is more");
+    assert!(is_told(file.scrub(&next, 15_000_000).unwrap_err().to_string()));
+    assert!(is_told(SnapshotFile::look(node.dir.path(), GROUP).unwrap_err().to_string()));
+    assert!(all(&node.store).len() < 40_000);
+    assert!(is_told(node.store.health().unwrap_err().to_string()));
+}
+
+#[test]
+fn a_file_that_snapshots_gave_up_is_not_read_any_more() {
+    let mut node = Node::new(1 << 20);
+    node.put(LARGE, 0..3_000);
+    let first = fs::OpenOptions::new().write(true).open(node.snapshot().path()).unwrap();
+    node.settle();
+    node.store.delete(&key(LARGE, 700));
+    node.put(LARGE, 3_000..7_000);
+    let view = node.store.freeze();
+    // This page has changed again, so that no piece can take its place.
+    node.store.delete(&key(LARGE, 1_500));
+    assert_eq!(node.write(&view).files(), [2].into());
+    drop(view);
+    node.settle();
+    first.set_len(0).unwrap();
+    assert_eq!(all(&node.store).len(), 6_998);
+    node.store.health().unwrap();
+}
+
+#[test]
+fn rows_that_come_up_in_full_pieces_do_not_leave_small_ones_behind() {
+    let mut node = Node::new(64 << 20);
+    node.put(LARGE, (0..1_000).map(|n| n * 100));
+    let pieces = node.snapshot().pieces();
+    for round in 1..20 {
+        node.put(LARGE, [round, 50_000 + round].into_iter());
+        assert_eq!(node.snapshot().pieces(), pieces, "round {round}");
+    }
+}

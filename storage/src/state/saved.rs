@@ -1,0 +1,165 @@
+//! Rows that the newest snapshot has need no other place.
+//!
+//! A piece of it whose rows have not changed since becomes a page: nothing is written, and not even its keys stay in
+//! memory. Pieces that hold rows of several tables never do. So small tables, which each command asks, and the ends of
+//! large ones, where rows are added, are always in memory.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bravo_model::Key;
+
+use super::changes::Moment;
+use super::engine::EngineError;
+use super::frozen::Frozen;
+use super::layer::Layer;
+use super::page::Page;
+use super::page_index::PageMeta;
+use super::store::StateStore;
+
+/// A snapshot, as a store sees it: all rows in pieces, in key order.
+pub trait Saved: Send + Sync {
+    /// How many pieces there are.
+    fn pieces(&self) -> usize;
+
+    /// The first key of a piece.
+    fn first_key(&self, piece: usize) -> Key;
+
+    /// One piece, which can be read for as long as it is held.
+    fn piece(&self, piece: usize) -> Arc<dyn SavedPiece>;
+
+    /// The files that the pieces lie in.
+    fn files(&self) -> BTreeSet<u64>;
+}
+
+/// Some neighbouring rows of a snapshot.
+pub trait SavedPiece: Send + Sync {
+    /// Tells its file from the others of the group.
+    fn file(&self) -> u64;
+
+    /// How many rows it has.
+    fn rows(&self) -> usize;
+
+    /// Its keys and values; anything but what was written is refused.
+    fn read(&self) -> Result<Page, EngineError>;
+}
+
+/// The newest snapshot of a store, and what is left to do about it.
+pub(super) struct Newest {
+    snapshot: Arc<dyn Saved>,
+    moment: Moment,
+    /// Pieces that are not pages yet, the one that was written to longest ago last. Made when memory is short.
+    open: Option<Vec<usize>>,
+    /// First keys of pages whose files the snapshot has given up: their room on disk is free only when they go.
+    stale: Vec<Key>,
+}
+
+impl Newest {
+    /// Where the keys of a piece end, if it may become a page.
+    fn end_of(&self, piece: usize) -> Option<Key> {
+        let next = (piece + 1 < self.snapshot.pieces()).then(|| self.snapshot.first_key(piece + 1))?;
+        (next.tag() == self.snapshot.first_key(piece).tag()).then_some(next)
+    }
+
+    /// The last piece that begins at `key` or before it.
+    fn piece_of(&self, key: &Key) -> usize {
+        let (mut low, mut high) = (0, self.snapshot.pieces());
+        while high - low > 1 {
+            let middle = (low + high) / 2;
+            if self.snapshot.first_key(middle) <= *key { low = middle } else { high = middle }
+        }
+        low
+    }
+}
+
+impl StateStore {
+    /// `snapshot` has the rows of `view`. From now on changes are told apart by its pieces, and so are those since the view;
+    /// and its pieces stand in for rows that memory has no room for.
+    pub fn saved(&mut self, snapshot: Arc<dyn Saved>, view: &Frozen) {
+        let below = self.frozen.iter().position(|layer| view.ends_with(layer));
+        let newer = self.frozen.iter().skip(below.map_or(0, |below| below + 1)).map(Arc::as_ref);
+        let newer: Vec<&Layer> = newer.chain(&self.draining).chain([&self.active]).collect();
+        let is_changed = |from: &Key, to: Option<&Key>| {
+            // Other contents took the place of those that the view is of.
+            below.is_none() || newer.iter().any(|layer| layer.range(from, to).next().is_some())
+        };
+        let first_keys = (0..snapshot.pieces()).map(|piece| snapshot.first_key(piece));
+        self.changes.divide(first_keys, view.changes(), is_changed);
+        let files = snapshot.files();
+        let stale = self.pages.all().filter(|page| page.piece().is_some_and(|piece| !files.contains(&piece.file())));
+        let stale = stale.map(|page| *page.first()).collect();
+        self.newest = Some(Newest { snapshot, moment: view.moment(), open: None, stale });
+        self.sweep.wake();
+    }
+
+    /// Lets go of the rows of one piece, the one that was written to longest ago; none if there is no such piece.
+    pub(super) fn shed(&mut self) -> Result<Option<usize>, EngineError> {
+        let unlisted = self.newest.as_ref().filter(|newest| newest.open.is_none());
+        if let Some((open, newest)) = unlisted.map(|newest| self.open_pieces(newest)).zip(self.newest.as_mut()) {
+            newest.open = Some(open);
+        }
+        while let Some(piece) = self.newest.as_mut().and_then(|newest| newest.open.as_mut()?.pop()) {
+            if let Some(rows) = self.close(piece)? {
+                return Ok(Some(rows));
+            }
+        }
+        Ok(None)
+    }
+
+    fn open_pieces(&self, newest: &Newest) -> Vec<usize> {
+        let mut closed = self.pages.all().filter(|page| page.keys().is_none()).map(PageMeta::first).peekable();
+        let mut open = Vec::new();
+        for piece in 0..newest.snapshot.pieces() {
+            let first = newest.snapshot.first_key(piece);
+            while closed.next_if(|page| **page < first).is_some() {}
+            if let Some(end) = newest.end_of(piece).filter(|_| closed.peek() != Some(&&first)) {
+                open.push((self.changes.latest(&first, Some(&end)), piece));
+            }
+        }
+        open.sort_unstable();
+        open.into_iter().rev().map(|(_, piece)| piece).collect()
+    }
+
+    /// Whether pages are left whose files are to go.
+    pub(super) fn has_stale_pages(&self) -> bool {
+        self.newest.as_ref().is_some_and(|newest| !newest.stale.is_empty())
+    }
+
+    /// Moves one page off a file that is to go: to the piece that has its rows now, or else to the engine. Answers whether
+    /// it had to be read for that.
+    pub(super) fn renew_stale(&mut self) -> Result<bool, EngineError> {
+        let Some(newest) = &mut self.newest else { return Ok(false) };
+        let Some(first) = newest.stale.pop() else { return Ok(false) };
+        let piece = newest.piece_of(&first);
+        let Some(old) = self.pages.at(&first).filter(|page| page.piece().is_some()) else { return Ok(false) };
+        let (old, is_untouched) = (old.id, old.keys().is_none());
+        if self.close(piece)?.is_some() && self.pages.at(&first).is_none_or(|page| page.id != old) {
+            return Ok(!is_untouched);
+        }
+        self.move_to_engine(&first).map(|()| true)
+    }
+
+    /// Makes a page of a piece, in place of all that memory and other pages have of its range, unless its rows have changed.
+    /// Answers how many rows left memory. There must be one layer.
+    fn close(&mut self, piece: usize) -> Result<Option<usize>, EngineError> {
+        let Some(newest) = &self.newest else { return Ok(None) };
+        let Some(end) = newest.end_of(piece) else { return Ok(None) };
+        let first = newest.snapshot.first_key(piece);
+        if self.changes.is_changed(&first, Some(&end), newest.moment) {
+            return Ok(None);
+        }
+        let page = PageMeta::of_piece(first, end, newest.snapshot.piece(piece));
+        let others = self.pages.overlapping(&first, Some(&end));
+        let others: Vec<_> = others.map(|other| (*other.first(), other.lies_within(&first, &end))).collect();
+        for (other, lies_within) in others {
+            if lies_within {
+                self.forget_page(&other);
+            } else {
+                // Pages do not overlap, so the rest of its rows goes back to memory.
+                self.restore(&other)?;
+            }
+        }
+        Arc::make_mut(&mut self.pages).insert(page);
+        Ok(Some(self.active.remove_range(&first, &end)))
+    }
+}

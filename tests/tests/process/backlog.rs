@@ -1,0 +1,71 @@
+//! Far more jobs wait than memory has room for.
+
+use std::time::{Duration, Instant};
+
+use bravo_client::{Client, NewJob, proto};
+use bravo_tests::process::fault::MemoryLimit;
+use bravo_tests::process::{Options, Procs, settled_digests, short_or_long};
+
+/// What each node may take. The payloads that wait are four times as much, and their rows without them more than it too.
+const LIMIT_BYTES: u64 = 200 << 20;
+const PAYLOAD_BYTES: usize = 2_000;
+const BATCH: usize = 500;
+const CONFIG: &str = "memory_bytes_max = 33_554_432\ncache_memory_bytes = 8_388_608\nlog_cache_bytes = 4_194_304\n\
+                      [raft]\nsnapshot_log_bytes_max = 16_777_216\n";
+const PATIENCE: Duration = Duration::from_secs(120);
+
+fn payload(number: usize) -> Vec<u8> {
+    number.to_be_bytes().repeat(PAYLOAD_BYTES / size_of::<usize>())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_work_it_off() {
+    let limit = |node| MemoryLimit::new("the test of a backlog", node, LIMIT_BYTES);
+    let Some(limits) = ["1", "2", "3"].map(limit).into_iter().collect::<Option<Vec<_>>>() else { return };
+    let mut procs = Procs::prepare(Options { config: CONFIG.to_owned(), ..Options::default() }).await.unwrap();
+    let start = async |procs: &mut Procs| {
+        procs.start_all().unwrap();
+        limits.iter().zip(&procs.nodes).for_each(|(limit, node)| limit.hold(node.pid().unwrap()).unwrap());
+        procs.ready(PATIENCE).await.unwrap();
+    };
+    start(&mut procs).await;
+    let urls = procs.addresses().into_iter().map(|node| format!("http://{node}"));
+    let client = urls.fold(Client::builder(), |builder, url| builder.server(url)).deadline(PATIENCE).build().unwrap();
+
+    let jobs = short_or_long(400_000, 4_000_000);
+    for first in (0..jobs).step_by(BATCH) {
+        let batch = (first..first + BATCH).map(|number| NewJob::new("backlog").bytes(payload(number)));
+        client.enqueue(batch.collect(), None).await.unwrap();
+    }
+    assert_all_run(&mut procs).await;
+    procs.kill_all().unwrap();
+    start(&mut procs).await;
+
+    let (mut is_done, mut left, mut worked) = (vec![false; jobs], jobs, Instant::now());
+    while left > 0 {
+        assert!(worked.elapsed() < PATIENCE, "{left} jobs do not come\n{}", procs.story());
+        let (wait, lease) = (Duration::from_secs(1), Some(PATIENCE / 4));
+        let leased = client.lease("backlog", "w", BATCH as u32, wait, lease).await.unwrap_or_default();
+        if leased.is_empty() {
+            continue;
+        }
+        let ack =
+            |job: &proto::LeasedJob| proto::Ack { id: job.id.clone(), lease_token: job.lease_token, result: None };
+        let results = client.ack(leased.iter().map(ack).collect()).await.unwrap();
+        for (job, _) in leased.iter().zip(results).filter(|(_, result)| result.code.is_empty()) {
+            let data = &job.payload.as_ref().unwrap().data;
+            let number = usize::from_be_bytes(*data.first_chunk().unwrap());
+            assert_eq!(*data, payload(number));
+            assert!(!std::mem::replace(&mut is_done[number], true), "job {number} was done twice");
+            (left, worked) = (left - 1, Instant::now());
+        }
+    }
+    assert_all_run(&mut procs).await;
+    settled_digests(&procs).await.unwrap();
+}
+
+async fn assert_all_run(procs: &mut Procs) {
+    for node in &mut procs.nodes {
+        assert_eq!(node.ended(Duration::ZERO).await.unwrap(), None, "{}", node.said());
+    }
+}
