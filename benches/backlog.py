@@ -68,7 +68,7 @@ class Cluster:
 
     def memory_mib(self) -> int:
         """The most that any node has had since it began."""
-        lines = (line for node in self.nodes.values() for line in Path(f"/proc/{node.pid}/status").open())
+        lines = "".join(Path(f"/proc/{node.pid}/status").read_text() for node in self.nodes.values()).splitlines()
         return max(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) >> 10
 
     def disk_mib(self) -> int:

@@ -1,9 +1,9 @@
 #!/usr/bin/env node
-// Measures what the dashboard costs, at three nodes of `bravod dev`: the throughput of `bravo bench` with and without
-// viewers, then how soon the overview is painted when the nodes hold many jobs. Viewers replay the requests that Chromium
+// Measures what the dashboard costs, at three nodes of `bravod dev`: the throughput of `bravo bench` in short turns with and
+// without viewers, then how soon the overview is painted when the nodes hold many jobs. Viewers replay the requests that Chromium
 // was seen to make under the same load, so that browsers do not take the processors.
 //
-//   BRAVO_BIN=target/release benches/dashboard.mjs [--jobs 1000000] [--viewers 10] [--rounds 4] [--seconds 30]
+//   BRAVO_BIN=target/release benches/dashboard.mjs [--jobs 1000000] [--viewers 10] [--rounds 40] [--seconds 2]
 //
 // Needs Chromium, and the tools that `daemon/gateway/dashboard/test.sh --build` installs.
 import { execFile, execFileSync, spawn } from "node:child_process";
@@ -16,7 +16,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
 
-const DEFAULTS = { jobs: "1000000", viewers: "10", rounds: "4", seconds: "30", port: "17700" };
+const DEFAULTS = { jobs: "1000000", viewers: "10", rounds: "40", seconds: "2", port: "17700" };
 const options = Object.fromEntries(
     Object.entries(DEFAULTS).map(([name, value]) => [name, { type: "string", default: value }]),
 );
@@ -24,11 +24,16 @@ const { jobs, viewers, rounds, seconds, port } = parseArgs({ options }).values;
 /** A busy overview has made each of its requests once in this time. */
 const CYCLE_MS = 30_000;
 const SETTLE_MS = 8_000;
+const TURN_MS = Number(seconds) * 1_000;
 
 const target = resolve(process.env.CARGO_TARGET_DIR ?? fileURLToPath(new URL("../target", import.meta.url)));
 const program = (name) => resolve(process.env.BRAVO_BIN ?? join(target, "release"), name);
 const { chromium } = createRequire(join(target, "dashboard/package.json"))("@playwright/test");
 const urls = [0, 10, 20].map((step) => `http://127.0.0.1:${Number(port) + step}`);
+
+function mean(values) {
+    return values.reduce((sum, value) => sum + value, 0) / values.length;
+}
 
 function median(values) {
     const sorted = values.toSorted((a, b) => a - b);
@@ -63,24 +68,43 @@ async function record(browser) {
     return { streams: [...streams], reads };
 }
 
-/** One viewer, who opened the page at a time of its own, until the signal ends it. Gives the statuses of its answers. */
-async function replay({ streams, reads }, number, signal) {
+/** One viewer for one turn, which begins at `fromMs` of the viewer's cycle. Gives the statuses of its answers. */
+async function replay({ streams, reads }, url, fromMs, signal) {
     setMaxListeners(Infinity, signal);
     const ask = async (path, delayMs) => {
         await sleep(delayMs, undefined, { signal });
-        const answer = await fetch(urls[number % urls.length] + path, { signal });
+        const answer = await fetch(url + path, { signal });
         await answer.body.pipeTo(new WritableStream()).catch(() => undefined);
         return answer.status;
     };
-    const cycles = Array.from({ length: Math.ceil(Number(seconds) / (CYCLE_MS / 1_000)) + 1 }, (_, cycle) => cycle);
-    const shifted = (at) => (at + (number * CYCLE_MS * 0.97) / Number(viewers)) % CYCLE_MS;
+    const due = reads.map(({ at, path }) => ({ path, delayMs: (at + CYCLE_MS - (fromMs % CYCLE_MS)) % CYCLE_MS }));
     const asked = [
         ...streams.map((path) => ask(path, 0)),
-        ...cycles.flatMap((cycle) => reads.map(({ at, path }) => ask(path, cycle * CYCLE_MS + shifted(at)))),
+        ...due.filter(({ delayMs }) => delayMs < TURN_MS).map(({ path, delayMs }) => ask(path, delayMs)),
     ];
     return (await Promise.allSettled(asked)).flatMap(
         ({ value, reason }) => value ?? (reason.name === "AbortError" ? [] : 0),
     );
+}
+
+/** Jobs a second that are finished while so many watch, and the statuses of the answers that they get. */
+async function turn(seen, count, round) {
+    const finished = async () => [
+        (await (await fetch(`${urls[0]}/api/v1/queues/load`)).json()).succeeded_total,
+        Date.now(),
+    ];
+    const [stop, [jobsBefore, began]] = [new AbortController(), await finished()];
+    const fromMs = (number) => round * TURN_MS + (number * CYCLE_MS) / count;
+    const replays = Array.from({ length: count }, (_, number) =>
+        replay(seen, urls[number % urls.length], fromMs(number), stop.signal),
+    );
+    await sleep(TURN_MS);
+    const [jobsAfter, ended] = await finished();
+    stop.abort();
+    return {
+        rate: (1_000 * (jobsAfter - jobsBefore)) / (ended - began),
+        statuses: (await Promise.all(replays)).flat(),
+    };
 }
 
 async function throughput() {
@@ -88,24 +112,26 @@ async function throughput() {
     console.log(
         `an open overview: ${seen.reads.length} requests in ${CYCLE_MS / 1_000} s, streams: ${seen.streams.join()}`,
     );
-    const [alone, watched] = [[], []];
-    for (let run = 0; run < 2 * Number(rounds); run++) {
-        // Alone, watched, watched, alone: the nodes fill up meanwhile, which then favours neither.
-        const count = [1, 2].includes(run % 4) ? Number(viewers) : 0;
-        const stops = Array.from({ length: count }, () => new AbortController());
-        const replays = stops.map(({ signal }, number) => replay(seen, number, signal));
-        const rate = (await bench("--seconds", seconds)).finished_per_second;
-        for (const stop of stops) stop.abort();
-        const statuses = (await Promise.all(replays)).flat();
-        (count ? watched : alone).push(rate);
-        const failed = statuses.filter((status) => status !== 200).length;
-        console.log(`${count} viewers: ${rate.toFixed(0)} jobs/s; ${statuses.length} requests, ${failed} failed`);
+    // Ten times as many too: what few viewers cost is less than the machine varies.
+    const counts = [0, Number(viewers), 10 * Number(viewers)];
+    const load = bench("--queue", "load", "--seconds", (1.1 * counts.length * Number(rounds) * TURN_MS) / 1_000 + 5);
+    await sleep(3_000);
+    const turns = new Map(counts.map((count) => [count, []]));
+    for (let round = 0; round < Number(rounds); round++) {
+        for (const count of round % 2 ? counts : counts.toReversed())
+            turns.get(count).push(await turn(seen, count, round));
     }
-    const percent = (part) => `${((100 * part) / median(alone)).toFixed(1)} %`;
-    const spread = percent(Math.max(...alone) - Math.min(...alone));
-    console.log(
-        `viewers cost ${percent(median(alone) - median(watched))} by medians; runs without them differ by ${spread}`,
-    );
+    await load;
+    const alone = turns.get(0).map(({ rate }) => rate);
+    for (const count of counts.slice(1)) {
+        const costs = turns.get(count).map(({ rate }, round) => (100 * (alone[round] - rate)) / mean(alone));
+        const error = Math.sqrt(mean(costs.map((cost) => (cost - mean(costs)) ** 2)) / (costs.length - 1));
+        const statuses = turns.get(count).flatMap((each) => each.statuses);
+        console.log(
+            `${count} viewers cost ${mean(costs).toFixed(1)} ± ${error.toFixed(1)} % of ${mean(alone).toFixed(0)} jobs/s; ` +
+                `${statuses.length} requests, ${statuses.filter((status) => status !== 200).length} failed`,
+        );
+    }
 }
 
 /** Times of a page with an empty cache, in ms: its first paint, and until counts and charts are there. */

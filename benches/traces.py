@@ -1,10 +1,11 @@
-"""What traces cost: `bravo bench` at new clusters of three, by turns without and with them.
+"""What traces cost: `bravo bench` in short turns at clusters of three that run side by side, without and with them.
 
 python3 benches/traces.py FOLDER_OF_PROGRAMS [--rounds N] [--port N] [options of bravo bench]
 """
 
 import argparse
 import http.server
+import itertools
 import json
 import os
 import re
@@ -13,6 +14,7 @@ import subprocess
 import threading
 import time
 import urllib.request
+from contextlib import ExitStack
 from pathlib import Path
 
 # Whether the producer sends a traceparent, and whether the nodes export.
@@ -42,44 +44,62 @@ def read(url: str) -> str:
             time.sleep(0.1)
 
 
-def measure(programs: Path, port: int, options: list[str], variables: dict[str, str]) -> list[float]:
-    """Jobs a second, CPU-seconds of the nodes for 100,000, and spans that were sent and dropped."""
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("OTEL_")}
-    urls = [f"http://127.0.0.1:{port + 10 * node}" for node in range(3)]
-    dev = [str(programs / "bravod"), "dev", "--nodes", "3", "--port", str(port)]
-    with subprocess.Popen(dev, env=environment | variables | {"RUST_LOG": "off"}, stdout=subprocess.DEVNULL) as nodes:
-        try:
-            for url in urls:
-                read(f"{url}/ready")
-            bench = [str(programs / "bravo"), "--output", "json", "bench", "--daemon-pids", str(nodes.pid), *options]
-            report = json.loads(subprocess.check_output(bench, env=environment | {"BRAVO_SERVER": ",".join(urls)}))
-            metrics = read(f"{urls[0]}/metrics")
-        finally:
-            nodes.terminate()
-    counts = (re.findall(rf"^bravo_otlp_{what}_total\S* (\d+)", metrics, re.MULTILINE) for what in ("sent", "dropped"))
-    spans = [sum(map(int, found)) for found in counts]
-    return [report["finished_per_second"], report["daemon_cpu_seconds_per_100k_jobs"], *spans]
+class Cluster:
+    """Three nodes in one process, which ends with the stack."""
+
+    def __init__(self, programs: Path, port: int, variables: dict[str, str], stack: ExitStack) -> None:
+        self.programs = programs
+        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("OTEL_")}
+        self.urls = [f"http://127.0.0.1:{port + 10 * node}" for node in range(3)]
+        dev = [str(programs / "bravod"), "dev", "--nodes", "3", "--port", str(port)]
+        environment = self.environment | variables | {"RUST_LOG": "off"}
+        self.nodes = stack.enter_context(subprocess.Popen(dev, env=environment, stdout=subprocess.DEVNULL))
+        stack.callback(self.nodes.terminate)
+        for url in self.urls:
+            read(f"{url}/ready")
+
+    def turn(self, options: list[str]) -> tuple[float, float]:
+        """Jobs a second, and CPU-seconds of the nodes for 100,000."""
+        bench = [str(self.programs / "bravo"), "--output", "json", "bench", "--daemon-pids", str(self.nodes.pid)]
+        line = [*bench, "--seconds", "2", "--warmup", "1", *options]
+        report = json.loads(subprocess.check_output(line, env=self.environment | {"BRAVO_SERVER": ",".join(self.urls)}))
+        return report["finished_per_second"], report["daemon_cpu_seconds_per_100k_jobs"]
+
+    def spans(self, what: str) -> int:
+        found = re.findall(rf"^bravo_otlp_{what}_total\S* (\d+)", read(f"{self.urls[0]}/metrics"), re.MULTILINE)
+        return sum(map(int, found))
+
+
+def against(figures: list[float], off: list[float]) -> str:
+    """The mean, and how it differs from that without traces, with the standard error of that over the rounds."""
+    mean = statistics.mean(off)
+    differences = [(figure - other) / mean for figure, other in zip(figures, off, strict=True)]
+    error = statistics.stdev(differences) / len(off) ** 0.5
+    return f"{statistics.mean(figures):.5g} ({statistics.mean(differences):+.1%} ± {error:.1%})"
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("programs", type=Path)
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=24)
     parser.add_argument("--port", type=int, default=17700)
     args, options = parser.parse_known_args()
     receiver = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Discarding)
     threading.Thread(target=receiver.serve_forever, daemon=True).start()
     on = {"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": f"http://127.0.0.1:{receiver.server_port}/v1/traces"}
-    found: dict[str, list[list[float]]] = {case: [] for case in CASES}
-    for _ in range(args.rounds):
-        for case, (sends, exports) in CASES.items():
-            own = [*options, "--traceparent"] if sends else options
-            found[case].append(measure(args.programs, args.port, own, on if exports else {}))
-    print(f"{'medians':<18}{'jobs/s':>9}{'of off':>8}{'CPU-s/100k':>12}{'spans sent':>12}{'dropped':>9}")
-    off = statistics.median(figures[0] for figures in found["off"])
-    for case, rounds in found.items():
-        rate, cpu, sent, dropped = map(statistics.median, zip(*rounds, strict=True))
-        print(f"{case:<18}{rate:>9.0f}{rate / off:>8.1%}{cpu:>12.2f}{sent:>12.0f}{dropped:>9.0f}")
+    with ExitStack() as stack:
+        clusters = {
+            case: Cluster(args.programs, args.port + 100 * number, on if exports else {}, stack)
+            for number, (case, (_, exports)) in enumerate(CASES.items())
+        }
+        found: dict[str, list[tuple[float, float]]] = {case: [] for case in CASES}
+        orders = itertools.cycle(itertools.permutations(CASES))
+        for case in itertools.chain.from_iterable(itertools.islice(orders, args.rounds)):
+            found[case].append(clusters[case].turn([*options, "--traceparent"] if CASES[case][0] else options))
+        for case, turns in found.items():
+            rate, cpu = (against([turn[n] for turn in turns], [turn[n] for turn in found["off"]]) for n in (0, 1))
+            sent, dropped = map(clusters[case].spans, ("sent", "dropped"))
+            print(f"{case}: {rate} jobs/s, {cpu} CPU-s per 100,000; {sent} spans sent, {dropped} dropped")
 
 
 if __name__ == "__main__":

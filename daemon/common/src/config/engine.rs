@@ -48,8 +48,8 @@ section! {
         disk_reserve_bytes: u64 = 256 * MIB, int(0, 16_384 * GIB);
         /// Bytes of live state kept in memory, over all groups. What is colder moves to disk.
         memory_bytes_max: u64 = 384 * MIB, int(16 * MIB, 1_024 * GIB);
-        /// Bytes of memory for payloads and results that were moved to disk and read again: half for pages
-        /// of them, half for single ones. Memory is taken as it fills.
+        /// Bytes of memory for what was moved to disk and read again: half for pages of rows, half for single
+        /// payloads and results. Memory is taken as it fills.
         cache_memory_bytes: u64 = 100 * MIB, int(MIB, 256 * GIB);
         /// Bytes of disk for single payloads and results that this memory had no room for; 0 for none.
         cache_disk_bytes: u64 = GIB, int(0, 16_384 * GIB);
