@@ -142,6 +142,11 @@ impl SnapshotFile {
         Ok(Cursor::new(header).chain(Bodies(bodies)).chain(Cursor::new(end)))
     }
 
+    /// The first key of each piece, in order.
+    pub fn first_keys(&self) -> impl Iterator<Item = Key> + '_ {
+        self.pieces.iter().map(|piece| piece.first)
+    }
+
     /// What the writer of the snapshot said about it.
     pub fn meta(&self) -> &[u8] {
         &self.meta

@@ -38,4 +38,4 @@ pub use file::SnapshotFile;
 pub use name::SnapshotName;
 pub use receiver::SnapshotReceiver;
 pub use rows::SnapshotRows;
-pub use writer::{Base, SnapshotWriter};
+pub use writer::{Base, SnapshotWriter, Unfinished};

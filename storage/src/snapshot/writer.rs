@@ -1,9 +1,8 @@
 //! Writing a snapshot.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::{ErrorKind, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use bravo_model::{Key, Value};
@@ -52,29 +51,41 @@ impl SnapshotWriter {
         frozen: &Frozen,
         base: Option<&Base>,
     ) -> Result<SnapshotFile, SnapshotError> {
+        Self::begin(dir, group, name, meta, frozen, base)?.finish()
+    }
+
+    /// The part of [`Self::write`] that needs the view. The rest waits for the disk, and a view that is held meanwhile would
+    /// keep rows in memory.
+    pub fn begin(
+        dir: &Path,
+        group: u32,
+        name: SnapshotName,
+        meta: &[u8],
+        frozen: &Frozen,
+        base: Option<&Base>,
+    ) -> Result<Unfinished, SnapshotError> {
         std::fs::create_dir_all(dir).map_err(SnapshotError::io("create", dir))?;
         let free = Space::of(dir).map_err(SnapshotError::io("ask for the free bytes of", dir))?.free;
         // The log is written at the same time, and must not fail.
-        Self::write_within(free / 4 * 3, dir, (group, name), meta, frozen, base)
+        Self::begin_within(free / 4 * 3, dir, (group, name), meta, frozen, base)
     }
 
-    /// Like [`Self::write`], in a file of so many bytes at most.
-    pub(super) fn write_within(
+    /// Like [`Self::begin`], in a file of so many bytes at most.
+    pub(super) fn begin_within(
         room: u64,
         dir: &Path,
         (group, name): (u32, SnapshotName),
         meta: &[u8],
         frozen: &Frozen,
         base: Option<&Base>,
-    ) -> Result<SnapshotFile, SnapshotError> {
+    ) -> Result<Unfinished, SnapshotError> {
         // What is newer than this view says nothing about it.
         let base = base.filter(|base| base.moment <= frozen.moment());
         if let Some(base) = base.filter(|base| base.file.name() == name) {
             // Nothing was applied since, and a file cannot lean on the one whose name it takes.
-            return Ok(base.file.clone());
+            return Ok(Unfinished(Stage::Same(base.file.clone())));
         }
-        let temp = Temp::create(dir, group, name)?;
-        let mut draft = Draft::new(&temp, room, format::header(meta))?;
+        let mut draft = Draft::new(Temp::create(dir, group, name)?, room, format::header(meta))?;
         let old = base.map_or(&[][..], |base| &base.file.pieces);
         let start = |index: usize| if index == 0 { Key::LOWEST } else { old[index].first };
         // Where rows begin that are still to be written.
@@ -93,18 +104,43 @@ impl SnapshotWriter {
         if let Some(from) = from {
             draft.write_rows(frozen, &from, None)?;
         }
+        Ok(Unfinished(Stage::Draft(name, Box::new(draft))))
+    }
+}
+
+/// A snapshot whose rows are written. Dropped, it leaves nothing behind.
+pub struct Unfinished(Stage);
+
+enum Stage {
+    Same(SnapshotFile),
+    Draft(SnapshotName, Box<Draft>),
+}
+
+impl Unfinished {
+    /// The first key of each piece, in order.
+    pub fn first_keys(&self) -> Vec<Key> {
+        match &self.0 {
+            Stage::Same(file) => file.first_keys().collect(),
+            Stage::Draft(_, draft) => draft.pieces.iter().map(|piece| Key::new(piece.record().first)).collect(),
+        }
+    }
+
+    /// Makes it durable, and the newest one. Blocks.
+    pub fn finish(self) -> Result<SnapshotFile, SnapshotError> {
+        let (name, mut draft) = match self.0 {
+            Stage::Same(file) => return Ok(file),
+            Stage::Draft(name, draft) => (name, draft),
+        };
         draft.take_over_small_files()?;
-        let (leans_on, known) = (draft.leaned.keys().copied().collect(), draft.sources());
-        draft.finish()?;
-        let path = temp.publish(name, &leans_on)?;
-        SnapshotFile::open_unverified(&path, name, &known)
+        draft.write_index()?;
+        let path = draft.temp.publish(name, &draft.leaned.keys().copied().collect())?;
+        SnapshotFile::open_unverified(&path, name, &draft.sources())
     }
 }
 
 /// A snapshot under way.
-struct Draft<'a> {
-    out: &'a File,
-    path: PathBuf,
+struct Draft {
+    temp: Temp,
     header: Vec<u8>,
     /// Bytes written so far.
     bytes: u64,
@@ -129,19 +165,11 @@ struct Leaned {
     bytes: u64,
 }
 
-impl<'a> Draft<'a> {
-    fn new(temp: &'a Temp, room: u64, header: Vec<u8>) -> Result<Self, SnapshotError> {
+impl Draft {
+    fn new(temp: Temp, room: u64, header: Vec<u8>) -> Result<Self, SnapshotError> {
         let encoder = zstd::bulk::Compressor::new(ZSTD_LEVEL).map_err(SnapshotError::io("write", &temp.path))?;
-        let mut draft = Self {
-            out: &temp.file,
-            path: temp.path.clone(),
-            header: Vec::new(),
-            bytes: 0,
-            room,
-            pieces: Vec::new(),
-            leaned: BTreeMap::new(),
-            encoder,
-        };
+        let mut draft =
+            Self { temp, header: Vec::new(), bytes: 0, room, pieces: Vec::new(), leaned: BTreeMap::new(), encoder };
         draft.put(&header)?;
         draft.header = header;
         Ok(draft)
@@ -170,7 +198,7 @@ impl<'a> Draft<'a> {
 
     fn write_piece(&mut self, rows: &mut Rows) -> Result<(), SnapshotError> {
         if let Some(first) = rows.first.take() {
-            let frame = self.encoder.compress(&rows.bytes).map_err(SnapshotError::io("write", &self.path))?;
+            let frame = self.encoder.compress(&rows.bytes).map_err(SnapshotError::io("write", &self.temp.path))?;
             let (offset, bytes, hash) = (self.bytes, frame.len() as u64, *blake3::hash(&frame).as_bytes());
             self.put(&frame)?;
             self.pieces.push(Placed::Here { first, rows: rows.count, offset, bytes, hash });
@@ -228,17 +256,17 @@ impl<'a> Draft<'a> {
     }
 
     /// Writes the index and what ends the file.
-    fn finish(mut self) -> Result<(), SnapshotError> {
+    fn write_index(&mut self) -> Result<(), SnapshotError> {
         let records: Vec<Record<'_>> = self.pieces.iter().map(Placed::record).collect();
-        let end = format::ending(&self.header, &format::index(&records, &self.path)?, self.bytes);
+        let end = format::ending(&self.header, &format::index(&records, &self.temp.path)?, self.bytes);
         self.put(&end)
     }
 
     fn put(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         if self.bytes + bytes.len() as u64 > self.room {
-            return Err(SnapshotError::io("write", &self.path)(ErrorKind::StorageFull.into()));
+            return Err(SnapshotError::io("write", &self.temp.path)(ErrorKind::StorageFull.into()));
         }
-        self.out.write_all(bytes).map_err(SnapshotError::io("write", &self.path))?;
+        self.temp.file.write_all(bytes).map_err(SnapshotError::io("write", &self.temp.path))?;
         self.bytes += bytes.len() as u64;
         Ok(())
     }

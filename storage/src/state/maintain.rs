@@ -41,10 +41,16 @@ impl StateStore {
         let crowded = self.options.memory_bytes_max.saturating_add(self.options.memory_bytes_max / 4);
         while self.bytes() > before.max(crowded) {
             // A step among rows that all stay moves none, and the next one goes on behind them.
-            if self.maintain().spilled_rows == 0 && !(self.is_settled() && self.is_spilling()) {
+            let done = self.maintain();
+            if done.merged_rows + done.spilled_rows == 0 && !(self.is_settled() && self.is_making_room()) {
                 break;
             }
         }
+    }
+
+    /// Whether the next step moves rows out of memory, or looks for some.
+    fn is_making_room(&self) -> bool {
+        self.health().is_ok() && (self.is_shedding() || self.is_spilling())
     }
 
     /// Whether rows can be spilled: all are in one layer, and no view reads the pages.
@@ -66,11 +72,14 @@ impl StateStore {
         if settled {
             done.restored_rows = self.restore_sparse();
             self.renew();
-            done.spilled_rows = self.spill();
+            done.spilled_rows = if self.is_shedding() { self.shed_or_fail() } else { 0 };
+            if !self.is_shedding() {
+                done.spilled_rows += self.spill();
+            }
         }
         done.more = self.draining.is_some()
             || (!self.dead.is_empty() && done.deleted_pages > 0)
-            || (settled && (!self.sparse.is_empty() || self.has_stale_pages() || self.is_spilling()));
+            || (settled && (!self.sparse.is_empty() || self.has_stale_pages() || self.is_making_room()));
         done
     }
 
@@ -127,6 +136,10 @@ impl StateStore {
             self.active.put(key, Some(value));
         }
         Ok(count)
+    }
+
+    fn shed_or_fail(&mut self) -> usize {
+        self.shed().map_err(|error| self.reader.poison(error)).unwrap_or(0)
     }
 
     fn renew(&mut self) {

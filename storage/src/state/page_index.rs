@@ -129,6 +129,8 @@ pub(super) enum Killed {
 #[derive(Clone)]
 pub(super) struct PageIndex {
     tables: Box<[BTreeMap<Key, PageMeta>; 256]>,
+    /// No page of the table ever had a greater key.
+    tops: Box<[Key; 256]>,
     count: usize,
     live: usize,
     bytes: u64,
@@ -136,7 +138,8 @@ pub(super) struct PageIndex {
 
 impl Default for PageIndex {
     fn default() -> Self {
-        Self { tables: Box::new([const { BTreeMap::new() }; 256]), count: 0, live: 0, bytes: 0 }
+        let (tables, tops) = (Box::new([const { BTreeMap::new() }; 256]), Box::new([Key::LOWEST; 256]));
+        Self { tables, tops, count: 0, live: 0, bytes: 0 }
     }
 }
 
@@ -165,11 +168,13 @@ impl PageIndex {
     }
 
     /// The page whose range of keys covers `key`.
+    #[inline]
     pub(super) fn covering(&self, key: &Key) -> Option<&PageMeta> {
-        let table = self.table(key);
         // Most keys are of a table without pages, or newer than all that is on disk.
-        table.last_key_value().filter(|(_, last)| last.reaches(key))?;
-        table.range(..=key).next_back().map(|(_, page)| page).filter(|page| page.reaches(key))
+        if *key > self.tops[usize::from(key.tag())] {
+            return None;
+        }
+        self.table(key).range(..=key).next_back().map(|(_, page)| page).filter(|page| page.reaches(key))
     }
 
     /// The greatest page of the table whose first key is below `key`.
@@ -206,6 +211,10 @@ impl PageIndex {
     }
 
     pub(super) fn insert(&mut self, page: PageMeta) {
+        if let Bound::Included(end) | Bound::Excluded(end) = page.end {
+            let top = &mut self.tops[usize::from(page.first.tag())];
+            *top = end.max(*top);
+        }
         self.count += 1;
         self.live += page.live;
         self.bytes += page.bytes();

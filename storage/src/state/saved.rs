@@ -17,6 +17,9 @@ use super::page::Page;
 use super::page_index::PageMeta;
 use super::store::StateStore;
 
+/// Pieces whose rows one step lets go of.
+const PIECES_MAX: usize = 8;
+
 /// A snapshot, as a store sees it: all rows in pieces, in key order.
 pub trait Saved: Send + Sync {
     /// How many pieces there are.
@@ -73,37 +76,48 @@ impl Newest {
 }
 
 impl StateStore {
-    /// `snapshot` has the rows of `view`. From now on changes are told apart by its pieces, and so are those since the view;
-    /// and its pieces stand in for rows that memory has no room for.
-    pub fn saved(&mut self, snapshot: Arc<dyn Saved>, view: &Frozen) {
-        let below = self.frozen.iter().position(|layer| view.ends_with(layer));
-        let newer = self.frozen.iter().skip(below.map_or(0, |below| below + 1)).map(Arc::as_ref);
+    /// A snapshot of `view` is in pieces that begin with these keys, in order: from now on changes are told apart by
+    /// piece, and so are those since the view. Nothing happens if other contents took the place of the view's.
+    pub fn divide(&mut self, first_keys: impl Iterator<Item = Key>, view: &Frozen) {
+        let Some(below) = self.frozen.iter().position(|layer| view.ends_with(layer)) else { return };
+        let newer = self.frozen.iter().skip(below + 1).map(Arc::as_ref);
         let newer: Vec<&Layer> = newer.chain(&self.draining).chain([&self.active]).collect();
-        let is_changed = |from: &Key, to: Option<&Key>| {
-            // Other contents took the place of those that the view is of.
-            below.is_none() || newer.iter().any(|layer| layer.range(from, to).next().is_some())
-        };
-        let first_keys = (0..snapshot.pieces()).map(|piece| snapshot.first_key(piece));
+        let is_changed =
+            |from: &Key, to: Option<&Key>| newer.iter().any(|layer| layer.range(from, to).next().is_some());
         self.changes.divide(first_keys, view.changes(), is_changed);
+    }
+
+    /// `snapshot` has the rows of that moment. From now on its pieces stand in for rows that memory has no room for.
+    pub fn saved(&mut self, snapshot: Arc<dyn Saved>, moment: Moment) {
         let files = snapshot.files();
         let stale = self.pages.all().filter(|page| page.piece().is_some_and(|piece| !files.contains(&piece.file())));
         let stale = stale.map(|page| *page.first()).collect();
-        self.newest = Some(Newest { snapshot, moment: view.moment(), open: None, stale });
-        self.sweep.wake();
+        self.newest = Some(Newest { snapshot, moment, open: None, stale });
     }
 
-    /// Lets go of the rows of one piece, the one that was written to longest ago; none if there is no such piece.
-    pub(super) fn shed(&mut self) -> Result<Option<usize>, EngineError> {
+    /// Whether rows are to go that the snapshot has. They go before the budget is used up: none can while the next snapshot
+    /// is written, and what comes meanwhile needs room.
+    pub(super) fn is_shedding(&self) -> bool {
+        let has_pieces = |newest: &Newest| newest.open.as_ref().is_none_or(|open| !open.is_empty());
+        self.bytes() > self.options.memory_bytes_max / 4 * 3 && self.newest.as_ref().is_some_and(has_pieces)
+    }
+
+    /// Lets go of the rows of some pieces, those that were written to longest ago; answers how many rows left memory.
+    pub(super) fn shed(&mut self) -> Result<usize, EngineError> {
         let unlisted = self.newest.as_ref().filter(|newest| newest.open.is_none());
         if let Some((open, newest)) = unlisted.map(|newest| self.open_pieces(newest)).zip(self.newest.as_mut()) {
             newest.open = Some(open);
         }
-        while let Some(piece) = self.newest.as_mut().and_then(|newest| newest.open.as_mut()?.pop()) {
-            if let Some(rows) = self.close(piece)? {
-                return Ok(Some(rows));
+        let (mut pieces, mut rows) = (0, 0);
+        while pieces < PIECES_MAX
+            && self.is_shedding()
+            && let Some(piece) = self.newest.as_mut().and_then(|newest| newest.open.as_mut()?.pop())
+        {
+            if let Some(left) = self.close(piece)? {
+                (pieces, rows) = (pieces + 1, rows + left);
             }
         }
-        Ok(None)
+        Ok(rows)
     }
 
     fn open_pieces(&self, newest: &Newest) -> Vec<usize> {

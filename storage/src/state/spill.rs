@@ -1,6 +1,6 @@
 //! Moving cold rows to the engine, as compressed pages of neighbouring rows.
 //!
-//! A sweep first lets go of what the newest snapshot has (see [`super::saved`]). Then it goes through the spillable tables, coldest first, each from the end where its coldest rows are:
+//! A sweep goes through the spillable tables, coldest first, each from the end where its coldest rows are:
 //! of what is over the oldest, of what waits the last to be served. It stops when memory is an eighth below
 //! its budget. Pages never overlap: a run of rows ends where a page begins, and rows that came up inside a
 //! page's range wait until there are enough of them to write that page anew. A table of which few rows were cold is
@@ -18,8 +18,6 @@ use super::page_index::PageMeta;
 use super::reader;
 use super::store::StateStore;
 
-/// Pieces of a snapshot whose rows one step lets go of.
-const PIECES_MAX: usize = 8;
 /// Runs looked at by one step at most, so that a step over many poor runs stays short.
 const RUNS_MAX: usize = 256;
 /// Rows looked at for one run at most, so that a step among rows that are all needed stays short.
@@ -63,11 +61,6 @@ struct Past {
 }
 
 impl Sweep {
-    /// There is a new snapshot: what the last sweep found says nothing about the next.
-    pub(super) fn wake(&mut self) {
-        self.rest_until = 0;
-    }
-
     /// Back to the first table.
     fn rewind(&mut self, running: bool, rest_until: u64) {
         *self = Self { running, rest_until, tables: std::mem::take(&mut self.tables), ..Self::default() };
@@ -151,23 +144,12 @@ impl StateStore {
             }
             self.sweep.running = true;
         }
-        self.spill_step().unwrap_or_else(|error| {
+        let moved = self.plan().and_then(|plan| self.execute(plan));
+        moved.unwrap_or_else(|error| {
             self.reader.poison(error);
             self.sweep.rewind(false, 0);
             0
         })
-    }
-
-    fn spill_step(&mut self) -> Result<usize, EngineError> {
-        let mut moved = None;
-        for _ in 0..PIECES_MAX {
-            let Some(rows) = self.shed()? else { break };
-            moved = Some(moved.unwrap_or(0) + rows);
-            if self.bytes() <= self.low_water() {
-                break;
-            }
-        }
-        moved.map_or_else(|| self.plan().and_then(|plan| self.execute(plan)), Ok)
     }
 
     /// Writes the rows of the page that begins with `first` to the engine.

@@ -12,7 +12,7 @@ use bravo_common::telemetry::events::{BatchApplied, SnapshotMade, SnapshotPutOff
 use bravo_model::{Observed, Reply, apply_observed, rules};
 use bravo_storage::blob::Space;
 use bravo_storage::snapshot::{Base, SnapshotFile, SnapshotName, SnapshotWriter};
-use bravo_storage::state::{EngineError, Frozen};
+use bravo_storage::state::{EngineError, Frozen, Moment};
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
@@ -47,7 +47,8 @@ pub(super) type Newest = Arc<Mutex<Option<Base>>>;
 
 /// Writes the snapshot of one frozen moment.
 pub struct SnapshotBuilder {
-    frozen: Frozen,
+    /// Until its rows are written.
+    frozen: Option<Frozen>,
     base: Option<Base>,
     meta: SnapshotMeta,
     replica: Arc<Replica>,
@@ -169,7 +170,8 @@ impl Machine {
         let mut state = self.replica.state.write();
         state.replace(next);
         let view = state.freeze();
-        state.saved(Arc::new(file.clone()), &view);
+        state.divide(file.first_keys(), &view);
+        state.saved(Arc::new(file.clone()), view.moment());
         *self.newest.lock() = Some(Base { file, moment: view.moment() });
         drop(view);
         let now = bravo_model::view::now(&*state);
@@ -230,7 +232,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         self.replica.usage.snapshot_begins();
         SnapshotBuilder {
-            frozen: self.replica.state.write().freeze(),
+            frozen: Some(self.replica.state.write().freeze()),
             base: self.newest.lock().clone(),
             meta: SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() },
             replica: self.replica.clone(),
@@ -268,9 +270,14 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let meta = self.meta.clone();
         let described = write_meta(&meta)?;
         let (name, group, snapshots) = (snapshot_name(&meta), self.replica.group, self.snapshots.clone());
-        let (frozen, base, began) = (self.frozen.clone(), self.base.clone(), Instant::now());
+        let frozen = self.frozen.take().ok_or_else(|| io::Error::other("a snapshot is built twice"))?;
+        let (moment, replica, base, began) = (frozen.moment(), self.replica.clone(), self.base.clone(), Instant::now());
         let written = tokio::task::spawn_blocking(move || {
-            SnapshotWriter::write(&snapshots, group, name, &described, &frozen, base.as_ref())
+            let begun = SnapshotWriter::begin(&snapshots, group, name, &described, &frozen, base.as_ref())?;
+            let first_keys = begun.first_keys();
+            replica.state.write().divide(first_keys.into_iter(), &frozen);
+            drop(frozen);
+            begun.finish()
         });
         let file = match (written.await.map_err(io::Error::other)?, self.base.take()) {
             (Err(error), Some(last)) if error.is_full() => {
@@ -283,19 +290,19 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         };
         let (bytes, took) = (file.bytes_written(), began.elapsed());
         SnapshotMade { group, index: name.index, bytes, took }.emit();
-        self.keep(&file);
+        self.keep(&file, moment);
         Ok(Snapshot { meta, snapshot: file })
     }
 }
 
 impl SnapshotBuilder {
     /// Makes this snapshot the base of the next one, unless a later one came from the leader meanwhile.
-    fn keep(&self, file: &SnapshotFile) {
+    fn keep(&self, file: &SnapshotFile, moment: Moment) {
         let mut state = self.replica.state.write();
         let mut newest = self.newest.lock();
         if newest.as_ref().is_none_or(|newest| newest.file.name() < file.name()) {
-            state.saved(Arc::new(file.clone()), &self.frozen);
-            *newest = Some(Base { file: file.clone(), moment: self.frozen.moment() });
+            state.saved(Arc::new(file.clone()), moment);
+            *newest = Some(Base { file: file.clone(), moment });
         }
     }
 }

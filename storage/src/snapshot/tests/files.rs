@@ -217,7 +217,8 @@ impl Pair {
         let file = SnapshotWriter::write(self.dir.path(), 5, name, b"", &view, self.base.as_ref()).unwrap();
         let written = fs::metadata(file.path()).unwrap().len();
         happens(&mut self.store);
-        self.store.saved(Arc::new(file.clone()), &view);
+        self.store.divide(file.first_keys(), &view);
+        self.store.saved(Arc::new(file.clone()), view.moment());
         self.base = Some(Base { file, moment: view.moment() });
         written
     }
@@ -228,7 +229,8 @@ impl Pair {
         file.fill(&mut next).unwrap();
         self.store.replace(next);
         let view = self.store.freeze();
-        self.store.saved(Arc::new(file.clone()), &view);
+        self.store.divide(file.first_keys(), &view);
+        self.store.saved(Arc::new(file.clone()), view.moment());
         self.base = Some(Base { file, moment: view.moment() });
     }
 
@@ -420,7 +422,8 @@ fn a_disk_with_little_room_has_what_changed_and_is_not_filled() {
         pair.store.put(large(n).0, large(n + 10_000).1);
     }
     let (view, name) = (pair.store.freeze(), SnapshotName::new(2, 1));
-    let within = |room| SnapshotWriter::write_within(room, pair.dir.path(), (5, name), b"", &view, pair.base.as_ref());
+    let within =
+        |room| SnapshotWriter::begin_within(room, pair.dir.path(), (5, name), b"", &view, pair.base.as_ref())?.finish();
     let error = within(all / 2).unwrap_err();
     assert!(error.is_full(), "{error}");
     assert_eq!(files(pair.dir.path()), ["1-1.snap"], "nothing is left behind");

@@ -10,7 +10,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::super::*;
-use crate::state::{Frozen, LocalPages, MemoryEngine, Place, Saved, SpillTable, StateOptions, StateStore};
+use crate::state::{Frozen, LocalPages, MemoryEngine, Moment, Place, Saved, SpillTable, StateOptions, StateStore};
 
 const GROUP: u32 = 5;
 /// The table whose rows have a kilobyte; those of the others have a few bytes.
@@ -57,22 +57,29 @@ impl Node {
         while self.store.maintain().more {}
     }
 
-    fn write(&mut self, view: &Frozen) -> SnapshotFile {
+    fn begin(&mut self, view: Frozen) -> (Unfinished, Moment) {
         self.index += 1;
         let name = SnapshotName::new(self.index, 1);
-        let file = SnapshotWriter::write(self.dir.path(), GROUP, name, b"", view, self.base.as_ref()).unwrap();
-        self.keep(file.clone(), view);
+        let begun = SnapshotWriter::begin(self.dir.path(), GROUP, name, b"", &view, self.base.as_ref()).unwrap();
+        self.store.divide(begun.first_keys().into_iter(), &view);
+        (begun, view.moment())
+    }
+
+    fn finish(&mut self, (begun, moment): (Unfinished, Moment)) -> SnapshotFile {
+        let file = begun.finish().unwrap();
+        self.keep(file.clone(), moment);
         file
     }
 
-    fn keep(&mut self, file: SnapshotFile, view: &Frozen) {
-        self.store.saved(Arc::new(file.clone()), view);
-        self.base = Some(Base { file, moment: view.moment() });
+    fn keep(&mut self, file: SnapshotFile, moment: Moment) {
+        self.store.saved(Arc::new(file.clone()), moment);
+        self.base = Some(Base { file, moment });
     }
 
     fn snapshot(&mut self) -> SnapshotFile {
         let view = self.store.freeze();
-        self.write(&view)
+        let begun = self.begin(view);
+        self.finish(begun)
     }
 
     fn restart(&mut self) {
@@ -81,7 +88,8 @@ impl Node {
         file.fill(&mut next).unwrap();
         self.store.replace(next);
         let view = self.store.freeze();
-        self.keep(file, &view);
+        self.store.divide(file.first_keys(), &view);
+        self.keep(file, view.moment());
     }
 }
 
@@ -135,7 +143,7 @@ fn change_or_read(node: &mut Node, plain: &mut BTreeMap<Key, Value>, rng: &mut S
 fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_map() {
     for seed in 0..8 {
         let (mut rng, mut plain) = (StdRng::seed_from_u64(seed), BTreeMap::new());
-        let mut node = Node::new(300_000 + seed * 400_000);
+        let mut node = Node::new(200_000 + seed * 150_000);
         let (mut held, mut in_pieces, mut in_engine) = (None, 0, 0);
         for _ in 0..600 {
             match rng.random_range(0..100) {
@@ -146,8 +154,17 @@ fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_ma
                 91..99 => {
                     // Now and then the store has gone on while the snapshot was written.
                     let (view, then) = held.take().unwrap_or_else(|| (node.store.freeze(), plain.clone()));
-                    let file = node.write(&view);
                     assert_eq!(all(&view), all(&then), "seed {seed}");
+                    let begun = node.begin(view);
+                    for _ in 0..rng.random_range(0..3) {
+                        change_or_read(&mut node, &mut plain, &mut rng);
+                        node.settle();
+                    }
+                    // And now and then the disk was full at its end.
+                    if rng.random_ratio(1, 6) {
+                        continue;
+                    }
+                    let file = node.finish(begun);
                     assert_eq!(file.rows().map(Result::unwrap).collect::<Vec<_>>(), all(&then), "seed {seed}");
                 }
                 _ => {
@@ -228,8 +245,8 @@ fn a_file_that_snapshots_gave_up_is_not_read_any_more() {
     let view = node.store.freeze();
     // This page has changed again, so that no piece can take its place.
     node.store.delete(&key(LARGE, 1_500));
-    assert_eq!(node.write(&view).files(), [2].into());
-    drop(view);
+    let begun = node.begin(view);
+    assert_eq!(node.finish(begun).files(), [2].into());
     node.settle();
     first.set_len(0).unwrap();
     assert_eq!(all(&node.store).len(), 6_998);
