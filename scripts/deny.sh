@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Holds the dependencies to deny.toml: licences, bans, sources and advisories. The advisories are a database on the internet.
-# Where it is out of reach, this says that they were not checked, and fails for that only with --all, as before a release.
+# Holds the dependencies to deny.toml: licences, bans and sources. With --all, as before a release, to the advisories too: they
+# are a database on the internet, which CI does not reach.
 # cargo-deny comes from conda-forge by micromamba; without that, the one on the PATH is taken.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -21,11 +21,8 @@ if ! command -v cargo-deny > /dev/null; then
 fi
 
 cargo-deny --locked check licenses bans sources
-# A network that drops packets would hold this for minutes.
-if why=$(GIT_TERMINAL_PROMPT=0 timeout 30 cargo-deny --locked fetch db 2>&1); then
-    cargo-deny --locked check --disable-fetch advisories
+if [ "$*" = --all ]; then
+    cargo-deny --locked check advisories
 else
-    echo "${why:-no answer in 30 s}" >&2
-    echo "advisories NOT CHECKED: their database could not be fetched"
-    [ "$*" != --all ]
+    echo "advisories NOT CHECKED: --all fetches them"
 fi
