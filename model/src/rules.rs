@@ -11,7 +11,7 @@
 //! | 3 | expressions compare what has an order and keep whole numbers; inputs that are none; lost leases and retries leave progress; webhooks may have two secrets, and try for three days |
 //! | 4 | runs, see [`crate::run`]; unique keys that hold while their jobs are kept |
 //! | 5 | attributes to search by, metadata of workflows, bulk actions; children are in their parent's trace; events that scaling expects; schedules remember their runs and start more when asked; workflows are retried from a task |
-//! | 6 | runs clean up when their workflow stops them, and go on when it is retried; projects are placed on partitions |
+//! | 6 | runs clean up when their workflow stops them, and go on when it is retried; workflows of schedules have metadata; projects are placed on partitions |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -56,6 +56,8 @@ pub const SCALING_EVENTS: u32 = 5;
 pub(crate) const RUNS_AS_TASKS: u32 = 6;
 /// From these rules on projects may be placed on partitions.
 pub const PLACEMENT: u32 = 6;
+/// From these rules on the workflows of schedules have metadata.
+pub const SCHEDULED_METADATA: u32 = 6;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

@@ -76,6 +76,11 @@ impl Call {
         Self { deadline: Instant::now() + timeout, timeout_given: false, key: None, context: None, ..self.clone() }
     }
 
+    /// Whether the caller's span is to be passed on.
+    pub(crate) fn is_traced(&self) -> bool {
+        self.context.is_some()
+    }
+
     /// Puts the caller's span into metadata that names none. Idempotency keys compare requests as they were sent, so a
     /// repetition may come from another span.
     pub(crate) fn trace<'a>(&self, metadata: impl IntoIterator<Item = &'a mut Bytes>) {

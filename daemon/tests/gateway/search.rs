@@ -195,3 +195,19 @@ async fn the_first_job_of_a_new_cluster_is_in_the_index() {
     let path = "/api/v1/jobs?consistency=linearizable&filter=attributes.a%3D1";
     assert_eq!(call_at(node, Method::GET, path, &[], "").await.ok()["jobs"].as_array().unwrap().len(), 1);
 }
+
+#[tokio::test]
+async fn workflows_of_a_schedule_are_found_by_its_attributes() {
+    let put = async |metadata: Value| {
+        let workflow = json!({"tasks": [{"id": "a", "queue": "searched-nightly"}], "metadata": metadata});
+        let body = json!({"cron": "0 3 * * *", "paused": true, "workflow": workflow}).to_string();
+        call_at(nodes()[0], Method::PUT, "/api/v1/schedules/searched-nightly", &[], body).await
+    };
+    let refused = put(json!([1])).await;
+    assert!(refused.status == 400 && refused.text.contains("metadata"), "{}", refused.text);
+    assert_eq!(put(json!({"attributes": {"report": "nightly"}})).await.status, 201);
+    let run = call_at(nodes()[0], Method::POST, "/api/v1/schedules/searched-nightly/runs", &[], "").await.json();
+    let found = found("workflows", "attributes.report = nightly", "").await;
+    assert_eq!((found.len(), &found[0]["id"]), (1, &run["id"]));
+    assert_eq!(found[0]["metadata"]["schedule"], "searched-nightly");
+}

@@ -33,7 +33,7 @@ pub struct NewSchedule {
     pub paused: Option<bool>,
     /// What a tick starts.
     pub target: Target,
-    /// What a tick starts as the caller wrote it, to be shown; may be empty.
+    /// What a tick starts as the caller wrote it, to be shown; may be empty. Its member `metadata` is a workflow's.
     pub source: Bytes,
 }
 

@@ -10,7 +10,7 @@ use bravo_cluster::protocol::{ScheduleRead, queries};
 use bravo_cluster::{Repeat, homes};
 use bravo_common::ids::partition_group;
 use bravo_model::schedule::{NewSchedule, ScheduleRow, Target, Timetable, cron};
-use bravo_model::{Code, Command, Envelope, Name, Refusal, Reply, Time, limits};
+use bravo_model::{Code, Command, Envelope, Name, Refusal, Reply, Time, limits, rules};
 use futures_util::future::join_all;
 
 use super::reads::{Kind, earlier, or_stale, read as read_group, read_shared};
@@ -49,12 +49,8 @@ pub(crate) async fn put(
             app.definitions.refuse_unknown(&app.cluster, named)?;
             Target::Job(Box::new(job))
         }
-        Some(Asked::Workflow(asked)) if !asked.metadata.is_empty() => {
-            return Err(
-                Refusal::new(Code::InvalidArgument, "workflow.metadata: workflows of schedules have none").into()
-            );
-        }
         Some(Asked::Workflow(asked)) => {
+            check_metadata(app, call, &asked).await?;
             Target::Workflow(Box::new(workflows::prepare(app, call, asked).await.map_err(within_workflow)?))
         }
         None => {
@@ -86,6 +82,20 @@ pub(crate) async fn put(
     let Reply::SchedulePut { created } = reply else { return Err(wrong_reply(&reply).into()) };
     let schedule = Some(read(app, call, &name, Freshness::Linearizable).await?);
     Ok(proto::PutScheduleResponse { schedule, created })
+}
+
+/// Refuses metadata that is unsound, or that ticks would leave out. They take it from the schedule's source.
+async fn check_metadata(app: &App, call: &Call, workflow: &proto::StartWorkflowRequest) -> Result<(), Refusal> {
+    let within = |refusal: Refusal| Refusal { detail: format!("workflow.{}", refusal.detail), ..refusal };
+    if workflows::metadata(workflow).map_err(within)?.is_empty() {
+        return Ok(());
+    }
+    app.upgrade.until_settled(call.deadline).await;
+    if app.cluster.rules() < rules::SCHEDULED_METADATA {
+        let detail = "metadata: install the same version on all nodes, then run bravo cluster upgrade";
+        return Err(within(Refusal::new(Code::InvalidArgument, detail)));
+    }
+    Ok(())
 }
 
 /// One schedule.

@@ -5,7 +5,7 @@ use crate::command::{Command, NewJob};
 use crate::schedule::{NewSchedule, Overlap, Run, Schedule, ScheduleRow, Target};
 use crate::testing::{World, name, new_job, refusal, task};
 use crate::workflow::{NewWorkflow, Plan};
-use crate::{Code, Reply, view};
+use crate::{Code, Reply, rules, view};
 
 fn every_second(overlap: Overlap) -> NewSchedule {
     NewSchedule {
@@ -176,8 +176,12 @@ fn a_workflow_is_started_whole() {
         };
         let mut new = every_second(Overlap::Skip);
         new.target = Target::Workflow(Box::new(workflow));
+        new.source = Bytes::from_static(br#"{"metadata":{"a":1},"name":"nightly"}"#);
         world.put_schedule(new);
         world.tick(1_000);
+        let told = format!(r#"{{"a":1,"schedule":"s","scheduled_at_ms":{}}}"#, world.schedule().last.unwrap());
+        let has_metadata = rules::of(&world.rows).number >= rules::SCHEDULED_METADATA;
+        assert_eq!(view::workflow_metadata(&world.rows, 1), if has_metadata { told.as_str() } else { "" });
         assert_eq!(world.schedule().last_run, Some(Run::Workflow(1)));
         assert_eq!(world.lease(9).len(), 1);
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 
 use super::{LOOK_MS, ON_TIME_MS, Source};
 use crate::Time;
@@ -12,11 +13,11 @@ use crate::command::NewJob;
 use crate::finish::with_members;
 use crate::id::Name;
 use crate::limits;
+use crate::rules;
 use crate::schedule::cron::Ticks;
 use crate::schedule::{Cause, Overlap, Run, Schedule, ScheduleRow, Started, Target};
 use crate::state::State;
 use crate::table::{self, H16, tag};
-use crate::workflow::NewWorkflow;
 
 impl State<'_> {
     /// A tick is due, or a run that waits is to be looked at.
@@ -107,8 +108,23 @@ impl State<'_> {
                 let metadata = told_of_tick(&job.metadata, schedule, tick);
                 Ok(Run::Job(self.take_in(NewJob { metadata, ..*job }).seq))
             }
-            Target::Workflow(new) => self.open_workflow(NewWorkflow { ..*new }, None).map(Run::Workflow),
+            Target::Workflow(new) => {
+                let seq = self.open_workflow(*new, None)?;
+                if self.rules >= rules::SCHEDULED_METADATA {
+                    self.describe_workflow(seq, told_of_tick(&self.given_metadata(schedule), schedule, tick));
+                }
+                Ok(Run::Workflow(seq))
+            }
         }
+    }
+
+    /// The metadata of a schedule's workflows. The target has no field for it, so it is taken from what the caller wrote.
+    fn given_metadata(&self, schedule: &Name) -> Bytes {
+        let key = table::by_hash(tag::SCHEDULE_TARGET, &table::h16(&[schedule.as_str()]));
+        let source = self.read::<(Target, Bytes)>(&key).map(|(_, source)| source).unwrap_or_default();
+        let members: BTreeMap<String, &RawValue> = serde_json::from_slice(&source).unwrap_or_default();
+        let object = members.get("metadata").map(|raw| raw.get()).filter(|text| text.starts_with('{'));
+        object.map(|text| source.slice_ref(text.as_bytes())).unwrap_or_default()
     }
 
     pub(super) fn is_active(&self, run: Option<Run>) -> bool {
@@ -132,7 +148,7 @@ fn next_waiting(row: &mut ScheduleRow) -> Option<Time> {
     ticks.after(row.first.last?)
 }
 
-/// Metadata with the schedule and the tick, unless the job has members of these names.
+/// Metadata with the schedule and the tick, unless it has members of these names.
 pub(super) fn told_of_tick(metadata: &Bytes, schedule: &Name, at: Time) -> Bytes {
     let given: BTreeMap<String, IgnoredAny> = serde_json::from_slice(metadata).unwrap_or_default();
     let told = [("schedule", format!("\"{schedule}\"")), ("scheduled_at_ms", at.to_string())];

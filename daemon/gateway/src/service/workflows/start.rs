@@ -34,6 +34,9 @@ pub(crate) async fn start(
     let project = convert::project(&request.project_id)?;
     call.caller.may_write(&project)?;
     let mut metadata = metadata(&request)?;
+    if call.is_traced() {
+        app.upgrade.until_settled(call.deadline).await;
+    }
     // Earlier rules refuse a workflow with metadata, and a header must not be the reason for that.
     if app.cluster.rules() >= rules::ATTRIBUTES {
         call.trace([&mut metadata]);
