@@ -90,7 +90,7 @@ fn is_journal_of_job_over(rows: &StateStore, key: &Key, _: &Value) -> bool {
 }
 
 fn is_over(rows: &StateStore, seq: u64) -> bool {
-    rows.resident(&table::by_seq(tag::JOB, seq)).is_none_or(|row| view::is_job_over(row))
+    rows.resident(&table::by_seq(tag::JOB, seq)).is_none_or(view::is_job_over)
 }
 
 /// STATE has the queue's number, then the state.

@@ -40,12 +40,13 @@ const REST_MAX: Duration = Duration::from_millis(100);
 
 /// What the calls of one line wait for.
 type Wanted = (Vec<Name>, Profile, Minimum);
+/// The number of a line's calls, and whose turn it is.
+type Line = (usize, Arc<Turns<()>>);
 
 /// The calls with a minimum that wait at this node.
 #[derive(Default)]
 pub(super) struct Minimums {
-    /// Each line with the number of its calls.
-    lines: Mutex<HashMap<Wanted, (usize, Arc<Turns<()>>)>>,
+    lines: Mutex<HashMap<Wanted, Line>>,
     /// Held by the line that looks: the rest that is owed.
     looks: Turns<Duration>,
 }
