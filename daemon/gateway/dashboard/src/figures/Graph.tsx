@@ -7,6 +7,8 @@ import { type Dependent, layersOf, type Slot } from "./layers";
 import { useWidth } from "./width";
 
 export interface GraphNode extends Dependent {
+    /** Shown in place of the id. */
+    label?: string;
     tone: Tone;
     text: string;
     to?: string;
@@ -19,7 +21,7 @@ const NODES_MAX = 200;
 const NODE_WIDTH = 160;
 
 /** Tasks and what they depend on. The browser places the boxes, so that any text fits; the edges follow them. */
-export function Graph({ nodes }: { nodes: GraphNode[] }) {
+export function Graph({ nodes, label = "Tasks and their dependencies" }: { nodes: GraphNode[]; label?: string }) {
     const [frame, width] = useWidth();
     const canvas = useRef<HTMLDivElement>(null);
     const [edges, setEdges] = useState("");
@@ -29,9 +31,14 @@ export function Graph({ nodes }: { nodes: GraphNode[] }) {
     useLayoutEffect(() => {
         if (canvas.current) setEdges(edgesOf(canvas.current, layers.flat(), isDownward));
     });
+    // Narrow layers are in the middle of the broadest, which may be out of sight.
+    useLayoutEffect(() => {
+        const { scrollWidth = 0 } = frame.current ?? {};
+        if (isDownward && width && scrollWidth > 1.5 * width) frame.current?.scrollTo((scrollWidth - width) / 2, 0);
+    }, [isDownward, breadth, width]);
     const byId = new Map(nodes.map((node) => [node.id, node]));
     return (
-        <div class="graph" ref={frame} tabIndex={0} role="group" aria-label="Tasks and their dependencies">
+        <div class="graph" ref={frame} tabIndex={0} role="group" aria-label={label}>
             {nodes.length > NODES_MAX && (
                 <Empty>
                     A graph is drawn of up to {NODES_MAX} tasks, and these are {count(nodes.length)}.
@@ -65,7 +72,7 @@ function Box({ slot, node }: { slot: string; node?: GraphNode }) {
         >
             <strong>
                 <Icon name={node.tone} />
-                {node.id}
+                {node.label ?? node.id}
             </strong>{" "}
             <span>{node.text}</span>
         </Tag>

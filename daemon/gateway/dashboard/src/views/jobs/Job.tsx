@@ -1,5 +1,5 @@
 import { path } from "../../api/http";
-import type { JobAnswer, QuestionListAnswer, WhyAnswer } from "../../api/schema";
+import type { JobAnswer, QuestionAnswer, QuestionListAnswer, WhyAnswer } from "../../api/schema";
 import { SELDOM_MS, useGet } from "../../state/load";
 import { search } from "../../state/route";
 import { AwaitPage } from "../../ui/Await";
@@ -9,6 +9,7 @@ import { Json } from "../../ui/Json";
 import { Card, Facts, Notice, Page } from "../../ui/layout";
 import { Ago, idLink, link, moment } from "../../ui/values";
 import { Question } from "../inbox/Question";
+import { RunGraph } from "../runs/RunGraph";
 import { attributes } from "../search/parts";
 import { JobActions } from "./actions";
 import { Attempts } from "./Attempts";
@@ -19,34 +20,42 @@ export function Job({ id }: { id: string }) {
     const loaded = useGet<JobAnswer>(path`/jobs/${id}`, 2_000);
     return (
         <AwaitPage of={loaded} title={id} parent="Jobs">
-            {(job) => (
-                <Page title={id} parent="Jobs" badge={<Badge state={job.state} />} actions={<JobActions job={job} />}>
-                    {["ready", "scheduled", "blocked"].includes(job.state) && <Why id={id} />}
-                    {job.state === "dead" && job.error && <Notice tone="bad">{job.error}</Notice>}
-                    {job.cancel_requested && !job.finished_at && (
-                        <Notice tone="warn">Its worker was asked to stop.</Notice>
-                    )}
-                    {["blocked", "leased"].includes(job.state) && <Questions job={job} />}
-                    <div class="card">
-                        <About job={job} />
-                    </div>
-                    <Values job={job} />
-                    <Journal job={job} />
-                    {/* A stream ends with its job, so a job that is put back needs a new one. */}
-                    <Stream key={job.finished_at ? "over" : "open"} id={id} />
-                    {job.attempt > 0 && (
-                        <Card title="Attempts">
-                            <Attempts job={job} />
-                        </Card>
-                    )}
-                </Page>
-            )}
+            {(job) => <Shown job={job} />}
         </AwaitPage>
     );
 }
 
-function Why({ id }: { id: string }) {
-    const why = useGet<WhyAnswer>(path`/jobs/${id}/why`).data;
+function Shown({ job }: { job: JobAnswer }) {
+    const { id } = job;
+    const waits = ["ready", "scheduled", "blocked"].includes(job.state);
+    const why = useGet<WhyAnswer>(waits ? path`/jobs/${id}/why` : undefined).data;
+    const questions = useQuestions(job);
+    return (
+        <Page title={id} parent="Jobs" badge={<Badge state={job.state} />} actions={<JobActions job={job} />}>
+            <Why why={why} />
+            {job.state === "dead" && job.error && <Notice tone="bad">{job.error}</Notice>}
+            {job.cancel_requested && !job.finished_at && <Notice tone="warn">Its worker was asked to stop.</Notice>}
+            {questions.map((question) => (
+                <Question key={question.name} question={question} />
+            ))}
+            <div class="card">
+                <About job={job} />
+            </div>
+            <RunGraph job={job} why={why} questions={questions} />
+            <Values job={job} />
+            <Journal job={job} />
+            {/* A stream ends with its job, so a job that is put back needs a new one. */}
+            <Stream key={job.finished_at ? "over" : "open"} id={id} />
+            {job.attempt > 0 && (
+                <Card title="Attempts">
+                    <Attempts job={job} />
+                </Card>
+            )}
+        </Page>
+    );
+}
+
+function Why({ why }: { why?: WhyAnswer }) {
     if (!why || why.reason === "not_waiting") return null;
     return (
         <Notice tone="warn">
@@ -60,18 +69,12 @@ function Why({ id }: { id: string }) {
     );
 }
 
-function Questions({ job }: { job: JobAnswer }) {
-    const address = `/questions${search({ project_id: job.project_id, limit: 1000 })}`;
-    const all = useGet<QuestionListAnswer>(address, job.state === "blocked" ? 0 : SELDOM_MS).data?.questions ?? [];
-    return (
-        <>
-            {all
-                .filter(({ job_id }) => job_id === job.id)
-                .map((question) => (
-                    <Question key={question.name} question={question} />
-                ))}
-        </>
-    );
+function useQuestions({ id, project_id, state }: JobAnswer): QuestionAnswer[] {
+    const address = ["blocked", "leased"].includes(state)
+        ? `/questions${search({ project_id, limit: 1000 })}`
+        : undefined;
+    const all = useGet<QuestionListAnswer>(address, state === "blocked" ? 0 : SELDOM_MS).data?.questions ?? [];
+    return all.filter(({ job_id }) => job_id === id);
 }
 
 function About({ job }: { job: JobAnswer }) {

@@ -8,6 +8,7 @@ import { toneOf } from "../../ui/Badge";
 import { BriefJson } from "../../ui/Json";
 import { Card } from "../../ui/layout";
 import { Pager } from "../../ui/Table";
+import { stateOf } from "../runs/journal";
 
 const ENTRIES_MAX = 100;
 
@@ -30,7 +31,7 @@ export function Journal({ job }: { job: JobAnswer }) {
 
 function spanOf(job: JobAnswer, entry: EntryAnswer): Span {
     const { key, artifact, error } = entry;
-    const state = error != null ? "failed" : entry.timed_out ? "timed out" : entry.began ? "began" : "done";
+    const state = stateOf(entry);
     const to = Date.parse(entry.at);
     const detail = (
         <>

@@ -1,6 +1,6 @@
 /** What each task of a workflow does or waits for, in words. */
 import { path } from "../../api/http";
-import type { TaskAnswer, TaskWhy, WorkflowAnswer, WorkflowWhyAnswer } from "../../api/schema";
+import type { TaskAnswer, TaskWhy, WhyAnswer, WorkflowAnswer, WorkflowWhyAnswer } from "../../api/schema";
 import { useGet } from "../../state/load";
 import { type Tone, toneOf } from "../../ui/Badge";
 import { elapsed, plural, relative } from "../../ui/format";
@@ -28,7 +28,7 @@ const BRIEFLY: Record<string, string> = {
     child: "Waits for its children",
 };
 
-export function isHeld({ reason }: TaskWhy): boolean {
+export function isHeld({ reason }: WhyAnswer): boolean {
     return !PASSING.includes(reason);
 }
 
@@ -58,7 +58,7 @@ export function standing(task: TaskAnswer, whys: Whys): { tone: Tone; text: stri
     return { tone: toneOf(state), text: state.charAt(0).toUpperCase() + state.slice(1) + took };
 }
 
-function briefly({ reason, detail, signal, until }: TaskWhy): string {
+export function briefly({ reason, detail, signal, until }: WhyAnswer & Pick<TaskWhy, "signal">): string {
     if (reason === "workflow_signal") return `Waits for the signal ${signal ?? ""}`;
     if (reason === "timer" && until) return `Goes on ${relative(until)}`;
     return BRIEFLY[reason] ?? detail.charAt(0).toUpperCase() + detail.slice(1);
