@@ -8,6 +8,7 @@
 //! not both take one batch for theirs.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -49,6 +50,9 @@ pub(super) struct Minimums {
     lines: Mutex<HashMap<Wanted, Line>>,
     /// Held by the line that looks: the rest that is owed.
     looks: Turns<Duration>,
+    /// Lines wait for `looks` one at a time for each project, by its hash, so that many of one do not hold up the others.
+    projects: [Turns<()>; 32],
+    hasher: RandomState,
 }
 
 /// One call's place in its line.
@@ -119,7 +123,9 @@ impl<'a> Watch<'a> {
 
     /// Counts when the other lines leave time for it.
     async fn look(&self, groups: Vec<&'a Group>) -> Counted<'a> {
-        let mut owed = self.dispatch.minimums.looks.lock().await;
+        let Minimums { looks, projects, hasher, .. } = &self.dispatch.minimums;
+        let _turn = projects[hasher.hash_one(&self.wanted.1.project) as usize % projects.len()].lock().await;
+        let mut owed = looks.lock().await;
         if *owed >= REST_MIN {
             sleep(std::mem::take(&mut *owed).min(REST_MAX)).await;
         }

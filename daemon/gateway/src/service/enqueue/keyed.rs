@@ -152,11 +152,22 @@ impl<'a> Keyed<'a> {
         Err(under_way())
     }
 
-    /// Whether the key came before, and its call was not refused.
+    /// Whether the key came before, and its call was not refused. A plan alone says nothing: it is kept before any job is.
     async fn is_known(&self) -> Result<bool, Refusal> {
-        let Some(key) = self.idempotency("") else { return Ok(false) };
-        let kept = self.app.cluster.read(partition_group(self.home), queries::Kept { key }, self.call.deadline);
-        Ok(kept.await?.is_some())
+        let kept = async |partition: u16, key: Option<Idempotency>| match key {
+            Some(key) => {
+                self.app.cluster.read(partition_group(partition), queries::Kept { key }, self.call.deadline).await
+            }
+            None => Ok(None),
+        };
+        let first = kept(self.home, self.idempotency("")).await?;
+        let Some(Reply::Placed(plan)) = first else { return Ok(first.is_some()) };
+        for partition in BTreeSet::from_iter(plan.partitions) {
+            if kept(partition, self.portion_key(plan.number)).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Whether all that the call makes was made before, as far as this node's replicas know.
