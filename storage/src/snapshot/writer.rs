@@ -79,6 +79,8 @@ impl SnapshotWriter {
         frozen: &Frozen,
         base: Option<&Base>,
     ) -> Result<Unfinished, SnapshotError> {
+        // After a read that failed a row may have been left that was to go, and it must not become durable.
+        frozen.health()?;
         // What is newer than this view says nothing about it.
         let base = base.filter(|base| base.moment <= frozen.moment());
         if let Some(base) = base.filter(|base| base.file.name() == name) {

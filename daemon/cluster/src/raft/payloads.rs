@@ -26,7 +26,7 @@ impl Replica {
             };
             // A page that was given up meanwhile: its rows are elsewhere now, or gone.
             if let Ok(payloads) = self.fetch(places).await {
-                return Ok((beside, payloads));
+                return self.is_sound().map(|()| (beside, payloads));
             }
         }
         // Not bad luck, but a failing disk or a row of a later version. Reading through the state notes that, and ends
@@ -98,6 +98,14 @@ mod tests {
         let rows = StateStore::new(Arc::new(MemoryEngine::new()), StateOptions::default());
         let cache = PayloadCache::open(dir, CacheOptions { disk_bytes: 0, ..CacheOptions::default() }).await.unwrap();
         Replica::new(1, 1, rows, cache, Effects::new().0, Arc::new(Feed::new(1)), DiskSpace::new(dir, dir, 0))
+    }
+
+    #[tokio::test]
+    async fn a_row_that_was_not_found_counts_as_absent_only_if_all_could_be_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let replica = replica(dir.path()).await;
+        let read = replica.payloads(&[view::payload_key(1)], |rows| rows.unreadable("a piece".into())).await;
+        assert_eq!(read.unwrap_err().code, Code::NoLeader);
     }
 
     #[tokio::test]

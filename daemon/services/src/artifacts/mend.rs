@@ -193,12 +193,12 @@ async fn give_up_of(artifacts: &Arc<Artifacts>, page: &[Coded]) -> u64 {
 }
 
 /// In how many places a chunk file is needed, as far as this node's replicas know: one that is a whole chunk
-/// as well is needed here.
+/// as well is needed here, and so is any if a replica cannot be read.
 fn places_of(artifacts: &Artifacts, hash: &Hash) -> u64 {
     let count = |group: &Group| {
         let rows = group.replica.state.read();
         let shards = view::shard_refs(&*rows, hash);
-        if view::is_whole(&*rows, hash) { u64::MAX } else { shards }
+        if view::is_whole(&*rows, hash) || rows.health().is_err() { u64::MAX } else { shards }
     };
     artifacts.cluster.groups().iter().map(count).fold(0, u64::saturating_add)
 }

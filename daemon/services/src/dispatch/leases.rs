@@ -118,9 +118,9 @@ impl Dispatch {
         }
         JobsStarted { jobs: &leased.jobs }.emit();
         let keys: Vec<_> = leased.jobs.iter().map(|job| view::payload_key(job.seq)).collect();
-        // If this fails the leases run out, and another node's replica gives the jobs to others.
-        let ((), payloads) = group.replica.payloads(&keys, |_| ()).await?;
         let journals = journals(group, &leased.jobs);
+        // If this fails, or the journals could not be read, the leases run out, and another replica gives the jobs to others.
+        let ((), payloads) = group.replica.payloads(&keys, |_| ()).await?;
         let jobs = leased.jobs.into_iter().zip(payloads).filter_map(|(job, payload)| Some((job, payload?))).collect();
         let offer = self.ready_or_register(group, from, &lease);
         // Jobs that came meanwhile need not wait for those that were put aside.

@@ -232,6 +232,9 @@ fn a_start_leaves_a_large_snapshot_unread_and_its_damage_is_found_by_who_reads_i
     assert!(is_told(SnapshotFile::look(node.dir.path(), GROUP).unwrap_err().to_string()));
     assert!(all(&node.store).len() < 40_000);
     assert!(is_told(node.store.health().unwrap_err().to_string()));
+    let (view, name) = (node.store.freeze(), SnapshotName::new(2, 1));
+    let written = SnapshotWriter::write(node.dir.path(), GROUP, name, b"", &view, node.base.as_ref());
+    assert!(is_told(written.unwrap_err().to_string()), "what such a store has is not kept");
 }
 
 #[test]
