@@ -129,6 +129,7 @@ pub(super) fn why_parked(rows: &(impl Read + ?Sized), seq: u64) -> Option<Why> {
     let first = waits.first()?;
     let more = match waits.len() - 1 {
         0 => String::new(),
+        1 => ", or for one other thing".to_owned(),
         more => format!(", or for one of {more} others"),
     };
     let what = match &first.on {
