@@ -114,7 +114,12 @@ async function throughput() {
     );
     // Ten times as many too: what few viewers cost is less than the machine varies.
     const counts = [0, Number(viewers), 10 * Number(viewers)];
-    const load = bench("--queue", "load", "--seconds", (1.1 * counts.length * Number(rounds) * TURN_MS) / 1_000 + 5);
+    const load = bench(
+        "--queue",
+        "load",
+        "--seconds",
+        Math.ceil(1.05 * counts.length * Number(rounds) * Number(seconds)) + 5,
+    );
     await sleep(3_000);
     const turns = new Map(counts.map((count) => [count, []]));
     for (let round = 0; round < Number(rounds); round++) {
@@ -175,6 +180,8 @@ const nodes = spawn(program("bravod"), line, {
     env: { RUST_LOG: "error", ...process.env },
 });
 const ended = once(nodes, "close");
+// Also when a bench fails that nobody waits for yet.
+process.on("exit", () => nodes.kill("SIGKILL"));
 try {
     const isReady = async (url) => (await fetch(`${url}/ready`).catch(() => undefined))?.ok;
     while (!(await Promise.all(urls.map(isReady))).every(Boolean)) {
