@@ -6,12 +6,12 @@ use bravo_client::{Client, NewJob, proto};
 use bravo_tests::process::fault::MemoryLimit;
 use bravo_tests::process::{Options, Procs, settled_digests, short_or_long};
 
-/// What each node may take. The payloads that wait are four times as much, and their rows without them more than it too.
-const LIMIT_BYTES: u64 = 200 << 20;
+/// What each node may take. The payloads that wait are nearly four times as much, and their other rows are as much again.
+const LIMIT_BYTES: u64 = 360 << 20;
 const PAYLOAD_BYTES: usize = 2_000;
 const BATCH: usize = 500;
 const CONFIG: &str = "memory_bytes_max = 33_554_432\ncache_memory_bytes = 8_388_608\nlog_cache_bytes = 4_194_304\n\
-                      [raft]\nsnapshot_log_bytes_max = 16_777_216\n";
+                      log_queue_bytes_max = 16_777_216\n[raft]\nsnapshot_log_bytes_max = 16_777_216\n";
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn payload(number: usize) -> Vec<u8> {
@@ -32,7 +32,7 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
     let urls = procs.addresses().into_iter().map(|node| format!("http://{node}"));
     let client = urls.fold(Client::builder(), |builder, url| builder.server(url)).deadline(PATIENCE).build().unwrap();
 
-    let jobs = short_or_long(400_000, 4_000_000);
+    let jobs = short_or_long(700_000, 4_000_000);
     for first in (0..jobs).step_by(BATCH) {
         let batch = (first..first + BATCH).map(|number| NewJob::new("backlog").bytes(payload(number)));
         client.enqueue(batch.collect(), None).await.unwrap();

@@ -153,7 +153,9 @@ mod tests {
         assert!(!are_jobs_over(&store));
         let (payloads, moved) = spilled(&store, tag::PAYLOAD);
         assert!(moved > payloads * 9 / 10, "{moved} of {payloads} payloads of a backlog");
-        assert_eq!(spilled(&store, tag::JOB), (20_000, 0), "who waits is needed");
+        assert!(store.bytes() <= 4 << 20, "{} bytes", store.bytes());
+        let is_here = |store: &StateStore, seq: u64| store.resident(&table::by_seq(tag::JOB, seq)).is_some();
+        assert!((1..=1_000).all(|seq| is_here(&store, seq)), "who is next is needed");
 
         for _ in 0..5 {
             enqueue(&mut store, &done);
@@ -162,7 +164,7 @@ mod tests {
         assert!(are_jobs_over(&store));
         while store.maintain().more {}
         assert!(!are_jobs_over(&store));
-        let (_, moved) = spilled(&store, tag::JOB);
+        let moved = (20_001..=25_000).filter(|seq| !is_here(&store, *seq)).count();
         assert!(moved > 4_000, "{moved} of 5000 records of jobs that are over");
     }
 }

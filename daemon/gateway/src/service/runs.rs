@@ -166,6 +166,7 @@ pub(crate) async fn question(
     name: &str,
     wait: Option<u32>,
 ) -> Result<Option<OpenQuestion>, Refusal> {
+    app.upgrade.until_settled(call.deadline).await;
     // Nodes of earlier versions do not know the query.
     if app.cluster.rules() < rules::RUNS {
         return Ok(None);

@@ -52,6 +52,7 @@ pub(crate) async fn list(
 
 /// The same as they are kept.
 pub(super) async fn all(app: &Arc<App>, call: &Call, agent_type: Option<&Name>) -> Result<Vec<ScalingEvent>, Refusal> {
+    app.upgrade.until_settled(call.deadline).await;
     // Nodes of earlier versions do not know the query.
     if app.cluster.rules() < rules::SCALING_EVENTS {
         return Ok(Vec::new());
