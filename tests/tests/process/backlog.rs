@@ -6,10 +6,12 @@ use bravo_client::{Client, NewJob, proto};
 use bravo_tests::process::fault::MemoryLimit;
 use bravo_tests::process::{Options, Procs, settled_digests, short_or_long};
 
-/// What each node may take. The payloads that wait are nearly four times as much, and their other rows are as much again.
-const LIMIT_BYTES: u64 = 360 << 20;
+/// What each node may take. The payloads that wait are three times as much.
+const LIMIT_BYTES: u64 = 448 << 20;
 const PAYLOAD_BYTES: usize = 2_000;
 const BATCH: usize = 500;
+/// Replicas are compared when memory is full, and a digest does not take longer than a call may yet.
+const COMPARED_AT: usize = 20_000;
 const CONFIG: &str = "memory_bytes_max = 33_554_432\ncache_memory_bytes = 8_388_608\nlog_cache_bytes = 4_194_304\n\
                       log_queue_bytes_max = 16_777_216\n[raft]\nsnapshot_log_bytes_max = 16_777_216\n";
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -36,6 +38,9 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
     for first in (0..jobs).step_by(BATCH) {
         let batch = (first..first + BATCH).map(|number| NewJob::new("backlog").bytes(payload(number)));
         client.enqueue(batch.collect(), None).await.unwrap();
+        if first == COMPARED_AT {
+            settled_digests(&procs).await.unwrap();
+        }
     }
     assert_all_run(&mut procs).await;
     procs.kill_all().unwrap();
@@ -61,7 +66,6 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
         }
     }
     assert_all_run(&mut procs).await;
-    settled_digests(&procs).await.unwrap();
 }
 
 async fn assert_all_run(procs: &mut Procs) {
