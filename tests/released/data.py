@@ -42,6 +42,11 @@ CHANGES = {
     "last_used_at",
     "breaker",
     "missed",
+    # With the first tick of a schedule, and of scaling.
+    "timezone_data",
+    "current",
+    "recommended",
+    "why",
 }
 
 
