@@ -5,7 +5,7 @@ use std::io::Read;
 use std::sync::Arc;
 
 use bravo_common::ids::NodeId;
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -113,6 +113,46 @@ impl Network {
         Ok(stream)
     }
 
+    /// Sends entries as they come, and gives the answers in the same order.
+    async fn append(
+        &mut self,
+        input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
+    ) -> Result<impl Stream<Item = Result<StreamAppendResult, RpcError>>, RpcError> {
+        let mut input = input.fuse();
+        // openraft pauses after a failure when it is asked for the next request. Failing before that would be a busy loop.
+        let first = input.next().await;
+        let (stream, input) = (self.append_stream().await?, stream::iter(first).chain(input));
+        let replica = self.replica.clone();
+        let node = self.node;
+        let input = pace(input, node, replica.leadership.followers.clone());
+        // Each request is queued on the stream as it is pulled, so their order is kept; the
+        // answers are awaited in the same order.
+        let answers = input
+            .map(move |request| {
+                let (term, at) = (request.vote.leader_id.term, Moment::now());
+                let append = Append { request: request.into(), now: replica.clock.tell() };
+                let sent = transport::pack(&append).and_then(|body| stream.send(body));
+                let replica = replica.clone();
+                async move {
+                    let answer = sent.map_err(|e| rpc(&e))?.await.map_err(|_| rpc(&TransportError::Closed))?;
+                    match transport::unpack::<AppendAnswer>(&answer).map_err(|e| rpc(&e))? {
+                        Ok((result, condition)) => {
+                            replica.note_condition(node, condition);
+                            let result = taken(result);
+                            if let Ok(last) = result {
+                                replica.leadership.followers.follows(node, term, at);
+                                last.into_iter().for_each(|last| replica.leadership.followers.answered(node, last));
+                            }
+                            Ok(result)
+                        }
+                        Err(detail) => Err(RpcError::Network(NetworkError::new(&AnyError::error(detail)))),
+                    }
+                }
+            })
+            .buffered(PIPELINE_MAX);
+        Ok(answers)
+    }
+
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, Streaming> {
         let (mut send, receive) = self.peer.snapshot_stream(self.replica.group).await.map_err(|e| streaming(&e))?;
         let head = SnapshotHead { vote: vote.into(), meta: snapshot.meta.into() };
@@ -169,35 +209,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
                 let answers = input.then(move |request| this.heartbeat(request));
                 return Ok(Box::pin(answers) as BoxStream<'s, _>);
             }
-            let stream = self.append_stream().await?;
-            let replica = self.replica.clone();
-            let node = self.node;
-            let input = pace(input, node, replica.leadership.followers.clone());
-            // Each request is queued on the stream as it is pulled, so their order is kept; the
-            // answers are awaited in the same order.
-            let answers = input
-                .map(move |request| {
-                    let (term, at) = (request.vote.leader_id.term, Moment::now());
-                    let append = Append { request: request.into(), now: replica.clock.tell() };
-                    let sent = transport::pack(&append).and_then(|body| stream.send(body));
-                    let replica = replica.clone();
-                    async move {
-                        let answer = sent.map_err(|e| rpc(&e))?.await.map_err(|_| rpc(&TransportError::Closed))?;
-                        match transport::unpack::<AppendAnswer>(&answer).map_err(|e| rpc(&e))? {
-                            Ok((result, condition)) => {
-                                replica.note_condition(node, condition);
-                                let result = taken(result);
-                                if let Ok(last) = result {
-                                    replica.leadership.followers.follows(node, term, at);
-                                    last.into_iter().for_each(|last| replica.leadership.followers.answered(node, last));
-                                }
-                                Ok(result)
-                            }
-                            Err(detail) => Err(RpcError::Network(NetworkError::new(&AnyError::error(detail)))),
-                        }
-                    }
-                })
-                .buffered(PIPELINE_MAX);
+            let answers = stream::once(self.append(input)).try_flatten();
             Ok(Box::pin(answers) as BoxStream<'s, _>)
         })
     }
