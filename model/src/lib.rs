@@ -41,6 +41,8 @@ pub mod limits;
 mod metadata;
 mod pick;
 pub mod placement;
+#[doc(hidden)]
+pub mod planted;
 pub mod queue;
 pub mod quota;
 pub mod reply;

@@ -124,11 +124,16 @@ impl Identity {
 
     /// Gives the identity to a folder that has none; durable when this returns.
     pub fn write(&self, dir: &Path) -> Result<(), IdentityError> {
+        self.write_for(dir, rules::NEWEST)
+    }
+
+    /// The same for a folder whose log may go up to these rules only, as an earlier version would make it.
+    pub fn write_for(&self, dir: &Path, rules: u32) -> Result<(), IdentityError> {
         let path = dir.join(FILE);
         if path.exists() {
             return Err(IdentityError::Exists { path });
         }
-        self.put(dir, FORMAT)
+        self.put(dir, format_of(rules))
     }
 
     /// Lets the log in the folder go up to the newest rules; durable when this returns. From then on no earlier build opens

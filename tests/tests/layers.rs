@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Each crate of the house, where it stands, and which others it may depend on.
-const HOUSE: [(&str, &str, &[&str]); 12] = [
+const HOUSE: [(&str, &str, &[&str]); 13] = [
     ("bravo-model", "model", &[]),
     ("bravo-storage", "storage", &["bravo-model"]),
     ("bravo-scaling", "scaling", &[]),
@@ -42,6 +42,20 @@ const HOUSE: [(&str, &str, &[&str]); 12] = [
     // Its test kit is the state machine itself, in memory.
     ("bravo-client", "client", &["bravo-api", "bravo-model", "bravo-scaling"]),
     ("bravo-benches", "benches", &["bravo-model"]),
+    (
+        "bravo-simulation",
+        "tests/simulation",
+        &[
+            "bravo-api",
+            "bravo-cluster",
+            "bravo-common",
+            "bravo-daemon",
+            "bravo-model",
+            "bravo-services",
+            "bravo-storage",
+            "bravo-tests",
+        ],
+    ),
     (
         "bravo-tests",
         "tests",

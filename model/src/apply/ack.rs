@@ -5,6 +5,7 @@ use crate::code::Code;
 use crate::command::Ack;
 use crate::job::JobState;
 use crate::limits;
+use crate::planted::Bug;
 use crate::reply::ItemResult;
 use crate::state::State;
 use crate::table::{self, tag};
@@ -15,7 +16,7 @@ impl State<'_> {
     }
 
     fn ack_one(&mut self, ack: Ack) -> Result<ItemResult, Code> {
-        let old = match self.leased(ack.seq, ack.token) {
+        let old = match self.leased(ack.seq, self.token_despite(Bug::AckByOldToken, ack.seq, ack.token)) {
             Ok(job) => job,
             Err(code) => {
                 let accepted = self.job_asked(ack.seq).is_some_and(|job| job.acked_token == Some(ack.token));

@@ -9,6 +9,7 @@ use crate::footprint::Hashes;
 use crate::job::{Job, JobState, Place};
 use crate::limits;
 use crate::pick::{Found, Front, Kept, Picker, Sight};
+use crate::planted::Bug;
 use crate::reply::{Leased, LeasedJob, Reply};
 use crate::row;
 use crate::state::State;
@@ -65,6 +66,9 @@ impl State<'_> {
     pub(super) fn allowed(&mut self, number: u32, held_max: u64) -> u64 {
         let now = self.now();
         let queue = self.queue(number);
+        if queue.def.borrows() && Bug::LoanCountedTwice.is_planted() {
+            return held_max.saturating_mul(2);
+        }
         if queue.def.borrows() {
             return held_max.saturating_sub(queue.stats.count(JobState::Leased));
         }
@@ -185,6 +189,9 @@ impl State<'_> {
         job.attempt = job.attempt.saturating_add(1);
         let least = self.restored.map_or(0, |restored| restored.at).max(job.tokens_from());
         job.lease_token = job.lease_token.max(least).saturating_add(1);
+        if Bug::TokenDoesNotGrow.is_planted() && old.lease_token > 0 {
+            job.lease_token = old.lease_token;
+        }
         job.started_at = Some(now);
         job.lease_ms = lease_ms;
         job.lease_expires_at = Some(now.saturating_add(lease_ms));

@@ -44,6 +44,7 @@ use crate::command::{Command, Entry, Envelope};
 use crate::happened::Happened;
 use crate::id::Name;
 use crate::job::{Job, JobState};
+use crate::planted::Bug;
 use crate::reply::{Effect, ItemResult, Outcome, Reply};
 use crate::rules::{self, Rules};
 use crate::state::State;
@@ -253,6 +254,11 @@ impl State<'_> {
         let held = job.state == JobState::Leased && job.lease_token == token;
         let running = job.lease_expires_at.is_some_and(|end| end > self.now());
         if held && running { Ok(job) } else { Err(Code::LeaseLost) }
+    }
+
+    /// The token that was given. With the bug it is the job's present one, whichever was given.
+    fn token_despite(&self, bug: Bug, seq: u64, token: u64) -> u64 {
+        if bug.is_planted() { self.job(seq).map_or(token, |job| job.lease_token) } else { token }
     }
 }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
+use bravo_model::planted::Bug;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
@@ -94,7 +95,9 @@ impl BlobStore {
         self.has_room(form.len() as u64)?;
         let temp = self.dir.join(TEMP).join(self.next.fetch_add(1, Ordering::Relaxed).to_string());
         let placed = write(&temp, form).map_err(BlobError::io("write", &temp)).and_then(|file| {
-            self.durable(&temp, file.sync_all())?;
+            if !Bug::ChunkNotSynced.is_planted() {
+                self.durable(&temp, file.sync_all())?;
+            }
             forget(&file, form.len());
             let folder = self.folder(hash);
             if !folder.is_dir() {

@@ -16,6 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bravo_model::planted::Bug;
 use bytes::Bytes;
 
 use super::{
@@ -138,7 +139,9 @@ impl Writer {
         self.encode_lazy(lazy);
         let offset = self.tail.offset;
         self.write()?;
-        self.sync()?;
+        if !Bug::AckBeforeFsync.is_planted() {
+            self.sync()?;
+        }
         self.unconfirmed = true;
         for (request, start) in requests.iter().zip(&self.starts) {
             match &request.work {
@@ -175,6 +178,7 @@ impl Writer {
                 written.vote = Some(vote.clone());
                 self.frame.push(&RawRecord { group, kind: Kind::Vote, term: 0, index: 0, data: vote })
             }
+            Work::Truncate(_) if Bug::TruncationNotDurable.is_planted() => 0,
             Work::Truncate(keep) => {
                 written.truncate(*keep);
                 self.frame.push(&truncate_record(group, *keep))
@@ -298,7 +302,11 @@ impl Writer {
 
     fn sync(&mut self) -> Result<(), LogError> {
         let begin = Instant::now();
-        self.tail.file.sync_data().map_err(|error| LogError::io("fdatasync", &error))?;
+        if let Err(error) = self.tail.file.sync_data()
+            && !Bug::FailedFsyncIgnored.is_planted()
+        {
+            return Err(LogError::io("fdatasync", &error));
+        }
         metrics::histogram!("bravo_log_fsync_seconds").record(begin.elapsed());
         self.tail.synced_upto = self.tail.offset;
         Ok(())

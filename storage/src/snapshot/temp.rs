@@ -5,6 +5,7 @@ use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use bravo_model::planted::Bug;
 use parking_lot::Mutex;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::retry_on_intr;
@@ -55,11 +56,15 @@ impl Temp {
         name: SnapshotName,
         leans_on: &BTreeSet<SnapshotName>,
     ) -> Result<PathBuf, SnapshotError> {
-        self.sync()?;
+        if !Bug::SnapshotNotSynced.is_planted() {
+            self.sync()?;
+        }
         let path = name.path(&self.folder);
         fs::rename(&self.path, &path).map_err(SnapshotError::io("rename", &self.path))?;
         self.published.store(true, Ordering::Relaxed);
-        sync_folder(&self.folder)?;
+        if !Bug::SnapshotNameNotSynced.is_planted() {
+            sync_folder(&self.folder)?;
+        }
         remove_older(&self.folder, name, leans_on);
         Ok(path)
     }

@@ -5,6 +5,8 @@ use std::io::{ErrorKind, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use bravo_model::planted::Bug;
+use bravo_model::table::tag;
 use bravo_model::{Key, Value};
 
 use super::error::SnapshotError;
@@ -184,6 +186,9 @@ impl Draft {
         let (mut full, mut rows) = (Rows::default(), Rows::default());
         let mut outcome = Ok(());
         frozen.for_each_in(from, to, &mut |key, value| {
+            if Bug::KeysNotInSnapshot.is_planted() && key.tag() == tag::KEPT {
+                return true;
+            }
             rows.push(key, value);
             if rows.fills(2) {
                 outcome = self.write_piece(&mut full);

@@ -105,7 +105,12 @@ impl StateStore {
         self.pages.len()
     }
 
-    /// The index of the last entry applied, which batches to the engine carry.
+    /// The index of the entry after which the rows are as they are.
+    pub fn applied(&self) -> u64 {
+        self.applied
+    }
+
+    /// Notes it; batches to the engine carry it.
     pub fn set_applied(&mut self, index: u64) {
         self.applied = index;
     }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bravo_common::ids::NodeId;
 use bravo_common::time::wall_clock;
 use bravo_model::Time;
+use bravo_model::planted::Bug;
 use parking_lot::Mutex;
 
 use super::moment::Moment;
@@ -92,6 +93,9 @@ impl Default for StateClock {
 impl StateClock {
     /// The state's time as this node sees it.
     pub fn now(&self) -> Time {
+        if Bug::ExpiryByLocalClock.is_planted() {
+            return wall_clock();
+        }
         self.inner.lock().now(Moment::now())
     }
 

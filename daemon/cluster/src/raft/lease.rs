@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bravo_model::Time;
+use bravo_model::planted::Bug;
 use openraft::{LinearizerOption, ReadPolicy};
 
 use super::group::{Group, RaftHandle, look};
@@ -62,7 +63,7 @@ impl Leadership {
 impl Group {
     /// Waits until a read of this node's state is linearizable; this node must lead.
     pub async fn linearize(&self) -> Result<(), ProposeError> {
-        if self.holds_lease() {
+        if self.holds_lease() || Bug::ReadWithoutQuorum.is_planted() && self.replica.is_leader() {
             return Ok(());
         }
         // When the lease ran out (a pause, a lost quorum), the others are asked before answering.

@@ -8,6 +8,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 
+use bravo_model::planted::Bug;
 use bravo_storage::log::{GroupLog, LogError, LogPoint, Record};
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::storage::{IOFlushed, RaftLogStorage};
@@ -99,6 +100,9 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        if Bug::VoteNotDurable.is_planted() {
+            return Ok(());
+        }
         self.log.save_vote(pack(&stored::Vote::from(*vote))?).await.map_err(to_io)
     }
 
@@ -126,7 +130,8 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
-        self.log.purge(LogPoint { term: upto.leader_id.term, index: upto.index });
+        let ahead = Bug::PurgeAheadOfSnapshot.is_planted().then(|| self.log.point(upto.index + 1)).flatten();
+        self.log.purge(ahead.unwrap_or(LogPoint { term: upto.leader_id.term, index: upto.index }));
         Ok(())
     }
 }

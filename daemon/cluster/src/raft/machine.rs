@@ -167,6 +167,8 @@ impl Machine {
         let known = rules.must_be_known().map_err(EngineError::Unreadable).and_then(|()| next.health());
         known.map_err(|error| self.replica.fail(error))?;
         self.replica.go_by(&rules);
+        let applied = meta.applied.map_or(0, |id| id.index);
+        next.set_applied(applied);
         let mut state = self.replica.state.write();
         state.replace(next);
         let view = state.freeze();
@@ -179,7 +181,6 @@ impl Machine {
         drop(state);
         self.replica.clock.at_least(now);
         self.replica.timer.arm(next_due);
-        let applied = meta.applied.map_or(0, |id| id.index);
         self.replica.applied_index(applied);
         self.replica.feed.jump(self.replica.partition, applied);
         self.applied = meta.applied.map(Into::into);

@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bravo_model::{Command, Envelope, Time};
+use bravo_model::planted::Bug;
+use bravo_model::{Command, Entry, Envelope, Time, apply};
 use tokio::sync::Notify;
 
 use super::group::Group;
@@ -48,6 +49,10 @@ impl Group {
         let Timer { due, changed } = &self.replica.timer;
         loop {
             let (due, now) = (due.load(Ordering::Acquire), self.replica.clock.now());
+            if Bug::FollowersTimer.is_planted() && !self.replica.is_leader() && due <= now {
+                let entry = Entry { at: now, commands: vec![tick.clone()] };
+                apply(&mut *self.replica.state.write(), self.replica.partition, &entry);
+            }
             if !self.replica.is_leader() || due == u64::MAX {
                 changed.notified().await;
             } else if due > now {

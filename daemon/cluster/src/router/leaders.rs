@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use bravo_common::ids::{GroupId, NodeId, group_name};
 use bravo_model::command::Lease;
+use bravo_model::planted::Bug;
 use bravo_model::{Code, Envelope, Refusal, Reply};
 
 use super::Cluster;
@@ -47,7 +48,10 @@ impl Cluster {
         deadline: Instant,
     ) -> Result<Reply, Refusal> {
         let repeat = if envelope.idempotency.is_some() { Repeat::Safe } else { repeat };
-        let (command, is_new) = (envelope.encode(), envelope.command.brings_what_is_new());
+        let (mut command, is_new) = (envelope.encode(), envelope.command.brings_what_is_new());
+        if Bug::RepeatedWithoutKey.is_planted() {
+            command = Envelope { idempotency: None, ..envelope.clone() }.encode();
+        }
         match self.call_leader(group, Propose { group, command, is_new }, repeat, deadline).await? {
             Reply::Refused(refusal) => Err(refusal),
             reply => {

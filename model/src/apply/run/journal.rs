@@ -4,6 +4,7 @@ use super::{cut, each_run};
 use crate::apply::Answer;
 use crate::apply::extend::check_lease_ms;
 use crate::code::Code;
+use crate::planted::Bug;
 use crate::reply::RunResult;
 use crate::run::{Entry, Journal, NewEntry, What};
 use crate::state::State;
@@ -15,7 +16,7 @@ impl State<'_> {
 
     /// The first entry of a key counts. Whoever repeats it is answered with what is there, and goes on with that.
     fn journal_one(&mut self, Journal { seq, token, lease_ms, entries }: Journal) -> Result<RunResult, Code> {
-        let old = self.leased(seq, token)?;
+        let old = self.leased(seq, self.token_despite(Bug::JournalByOldToken, seq, token))?;
         check_lease_ms(lease_ms)?;
         entries.iter().try_for_each(NewEntry::check)?;
         let mut run = self.run_of(seq).unwrap_or_default();

@@ -11,6 +11,7 @@ use crate::apply::enqueue::at;
 use crate::code::Code;
 use crate::job::{Job, JobState, Place};
 use crate::limits;
+use crate::planted::Bug;
 use crate::reply::RunResult;
 use crate::run::{Entry, NewWait, On, Park, Run, Wait, What};
 use crate::state::State;
@@ -35,7 +36,9 @@ impl State<'_> {
         let mut met: Vec<Entry> = waits.iter().filter_map(|wait| self.entry(seq, &wait.key)).filter(is_over).collect();
         if met.is_empty() {
             let waits = self.replace_waits(&old, &mut run, waits);
-            met = self.meet_waits(&old, &mut run, &waits);
+            if !Bug::WakeUpLostAtPark.is_planted() {
+                met = self.meet_waits(&old, &mut run, &waits);
+            }
             if met.is_empty() {
                 self.sleep(&old, &mut run, &waits);
             }
