@@ -24,7 +24,7 @@ use crate::settings::{Behaviour, Policy, Settings};
 use crate::shadow::Shadow;
 use crate::threshold;
 use crate::usage::Usage;
-use crate::words::{agents, at_work};
+use crate::words::agents;
 
 /// Ticks until a forecast rests on anything, and seconds: with short ticks a single job in one of them is many agents'
 /// worth, and what is believed before anything was seen would fill the pool.
@@ -232,24 +232,22 @@ impl Controller {
         }
         let for_events = self.for_events(seen.t);
         let least = for_events.as_ref().map_or(min, |(agents, _)| *agents);
-        let reactive = self.state.reactive.decide_within(&blocks, seen, busy_s, self.settings.tick_s, least, max);
+        let (by_load, reactive) =
+            self.state.reactive.decide_within(&blocks, seen, busy_s, self.settings.tick_s, least, max);
         let p50 = self.near_load(quantile(&chances, 0.5));
         let mut advice = Recommendation { p50, p90: self.p90s.0, ..Recommendation::default() };
         advice.fallback = early || self.state.near.verdict().is_some();
         (advice.replicas, advice.why) = match self.settings.policy {
             Policy::Threshold => threshold::decide(seen, min, max),
-            Policy::Reactive => {
-                (reactive, format!("{}: {}; the policy aims at 70 % use", agents(reactive), at_work(seen)))
-            }
-            Policy::Predictive if advice.fallback => (reactive, self.excuse(seen, reactive)),
+            Policy::Reactive => (by_load, format!("{}; the policy aims at 70 % use", self.by_load(seen, by_load))),
+            Policy::Predictive if advice.fallback => (by_load, self.excuse(seen, by_load)),
             Policy::Predictive => {
                 let plan = self.plan(seen, &chances);
                 (plan.agents, self.reason(seen, &plan, &advice))
             }
         };
-        let by_rule = advice.replicas;
         match &for_events {
-            Some((_, why)) if least >= by_rule => {
+            Some((_, why)) if least >= advice.replicas => {
                 (advice.replicas, advice.why) = (least, format!("{}: {why}", agents(least)));
             }
             Some((_, why)) => advice.why = format!("{}; {why}", advice.why),
@@ -258,18 +256,21 @@ impl Controller {
         let wish = advice.replicas;
         let own_brake =
             self.settings.policy == Policy::Reactive || (self.settings.policy == Policy::Predictive && advice.fallback);
-        if own_brake && self.settings.behaviour.is_some() {
+        advice.replicas = if !own_brake {
+            self.state.brake.apply(seen.t, now, wish, &self.settings.behaviour.unwrap_or_default())
+        } else if self.settings.behaviour.is_some() {
             // Limits that the policy itself names hold for events, too.
-            advice.replicas = by_rule;
-        } else if !own_brake {
-            advice.replicas = self.state.brake.apply(seen.t, now, wish, &self.settings.behaviour.unwrap_or_default());
-        }
+            reactive
+        } else {
+            reactive.max(least)
+        };
         // Whatever a rule or a block makes of a pool that is out of its bounds.
         advice.replicas = advice.replicas.clamp(min, max);
         if advice.replicas != wish {
             advice.why = format!("{}; {} at first, since the pool may not change faster", advice.why, advice.replicas);
         }
-        if let Some(bound) = self.bound(advice.replicas) {
+        // A pool that is only slow to leave its upper bound is not held by it.
+        if let Some(bound) = self.bound(advice.replicas).filter(|_| wish >= max || now > max) {
             advice.why = format!("{}; {bound}", advice.why);
         }
         if let Some(why) = self.rest(seen, &chances, advice.fallback, for_events.is_some()) {

@@ -21,13 +21,18 @@ pub struct Reactive {
 }
 
 impl Reactive {
+    /// The use that the last decision went by: that of two ticks.
+    pub(crate) fn use_lately(&self) -> f64 {
+        self.used.iter().sum::<f64>() / self.used.len().max(1) as f64
+    }
+
     fn by_use(&mut self, seen: &Observation, busy_s: f64, tick_s: f64, now: u32) -> u32 {
         let ready = f64::from(seen.ready);
         self.used.push_back((busy_s / ready.max(1.0) / tick_s).min(1.0));
         if self.used.len() > 2 {
             self.used.pop_front();
         }
-        let mut ratio = self.used.iter().sum::<f64>() / self.used.len() as f64 / USE_AIM;
+        let mut ratio = self.use_lately() / USE_AIM;
         if (ratio - 1.0).abs() <= USE_TOLERANCE || seen.ready == 0 {
             return now;
         }
@@ -43,10 +48,10 @@ impl Reactive {
     /// The wish for the next tick, within the blocks of Kubernetes; `busy_s` are the seconds that agents were busy in the tick
     /// before.
     pub fn decide(&mut self, seen: &Observation, busy_s: f64, tick_s: f64, min: u32, max: u32) -> u32 {
-        self.decide_within(&Behaviour::KUBERNETES, seen, busy_s, tick_s, min, max)
+        self.decide_within(&Behaviour::KUBERNETES, seen, busy_s, tick_s, min, max).1
     }
 
-    /// The same within other blocks.
+    /// The agents that the load asks for, and what other blocks allow of that.
     pub(crate) fn decide_within(
         &mut self,
         blocks: &Behaviour,
@@ -55,9 +60,9 @@ impl Reactive {
         tick_s: f64,
         min: u32,
         max: u32,
-    ) -> u32 {
+    ) -> (u32, u32) {
         let now = seen.replicas.max(1);
-        let wish = self.by_use(seen, busy_s, tick_s, now).max(seen.queue.div_ceil(WAITING_EACH));
-        self.brake.apply(seen.t, now, wish.clamp(min, max), blocks)
+        let wish = self.by_use(seen, busy_s, tick_s, now).max(seen.queue.div_ceil(WAITING_EACH)).clamp(min, max);
+        (wish, self.brake.apply(seen.t, now, wish, blocks))
     }
 }

@@ -15,11 +15,12 @@ pub(crate) fn decide(seen: &Observation, min: u32, max: u32) -> (u32, String) {
     } else {
         (now, "between 0.3 and 0.7: as many as now")
     };
+    let floor = if wish < min { format!(", but no fewer than {min}") } else { String::new() };
     let wish = wish.clamp(min, max);
     (
         wish,
         format!(
-            "{}: {} busy and {} waiting on {} are a load of {load:.2}, {side}",
+            "{}: {} busy and {} waiting on {} are a load of {load:.2}, {side}{floor}",
             agents(wish),
             seen.busy,
             seen.queue,

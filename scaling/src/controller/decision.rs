@@ -72,6 +72,15 @@ impl Controller {
         })
     }
 
+    /// The agents that the reactive rule asks for, and the load. The use says why they are fewer while all are busy just now.
+    pub(super) fn by_load(&self, seen: &Observation, count: u32) -> String {
+        let load = format!("{}: {}", agents(count), at_work(seen));
+        if count >= seen.replicas {
+            return load;
+        }
+        format!("{load}, after {:.0} % use lately", self.state.reactive.use_lately() * 100.0)
+    }
+
     /// Why the reactive rule decides in place of a forecast.
     pub(super) fn excuse(&self, seen: &Observation, count: u32) -> String {
         let left_s = self.ticks_to_forecast() as f64 * self.settings.tick_s;
@@ -82,7 +91,7 @@ impl Controller {
         } else {
             "the pool follows the current load, since the forecast has been too far off lately".to_owned()
         };
-        format!("{}: {}; {why}", agents(count), at_work(seen))
+        format!("{}; {why}", self.by_load(seen, count))
     }
 
     pub(super) fn reason(&self, seen: &Observation, plan: &Plan, advice: &Recommendation) -> String {
