@@ -27,7 +27,7 @@ const FILES: [&str; 16] = [
 
 /// Services that got calls after programs could implement their traits. Their methods have default bodies, so that these
 /// programs still compile. That is no way for a service that streams answers: it would change its signatures.
-const GROWN: [&str; 1] = ["Cluster"];
+const GROWN: [&str; 2] = ["Cluster", "Runs"];
 
 /// Makes clients and servers with tonic.
 struct Services;

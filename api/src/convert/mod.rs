@@ -8,6 +8,7 @@ pub mod calls;
 pub mod events;
 pub mod jobs;
 pub mod leases;
+pub mod pending;
 pub mod placement;
 pub mod queues;
 pub mod reads;

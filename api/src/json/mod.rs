@@ -19,6 +19,7 @@ mod lifecycle;
 mod load;
 mod objects;
 mod page;
+mod pending;
 mod placement;
 mod questions;
 mod queues;
@@ -61,6 +62,7 @@ pub use lifecycle::{LifecycleAnswer, LifecycleBody, RuleAnswer, RuleBody};
 pub use load::{LoadAnswer, LoadPoint, LoadQuery};
 pub(crate) use objects::Objects;
 pub use page::PageQuery;
+pub use pending::{ListPendingQuery, PendingAnswer, PendingListAnswer};
 pub use placement::{PartitionShareBody, PlacementAnswer, PlacementBody, PlacementRuleBody};
 pub use questions::{LinkAnswer, LinkBody, ListQuestionsQuery, QuestionAnswer, QuestionListAnswer};
 pub use queues::{

@@ -69,6 +69,11 @@ impl Client {
         Ok(self.call(request, Repeat::Always, send).await?.journal.unwrap_or_default())
     }
 
+    /// Reads a page of a run's waits, and of its children that have not ended.
+    pub async fn pending(&self, list: proto::ListPendingRequest) -> Result<proto::ListPendingResponse, Error> {
+        self.call(list, Repeat::Always, |link, request| async move { link.runs().list_pending(request).await }).await
+    }
+
     /// Reads a page of questions that nobody has answered.
     pub async fn questions(&self, list: proto::ListQuestionsRequest) -> Result<proto::ListQuestionsResponse, Error> {
         self.call(list, Repeat::Always, |link, request| async move { link.runs().list_questions(request).await }).await

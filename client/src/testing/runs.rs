@@ -1,6 +1,6 @@
 //! The service of runs.
 
-use bravo_api::convert::{jobs, runs};
+use bravo_api::convert::{jobs, pending, runs};
 use bravo_api::problem::status_of;
 use bravo_api::proto;
 use bravo_api::proto::runs_server::Runs;
@@ -95,6 +95,13 @@ impl Runs for Node {
         let seq = jobs::job_id(&id).map_err(status_of)?.seq;
         let part = view::journal(&self.state.lock().rows, seq, after, limits::JOURNAL_LEASED_BYTES);
         Ok(Response::new(proto::ReadJournalResponse { journal: Some(runs::journal(part)) }))
+    }
+
+    async fn list_pending(&self, request: Request<proto::ListPendingRequest>) -> Answered<proto::ListPendingResponse> {
+        let request = request.into_inner();
+        let id = jobs::job_id(&request.id).map_err(status_of)?;
+        let rows = &self.state.lock().rows;
+        pending::page(rows, id, view::now(rows), &request).map(Response::new).map_err(status_of)
     }
 
     async fn list_questions(&self, _: Request<proto::ListQuestionsRequest>) -> Answered<proto::ListQuestionsResponse> {

@@ -21,6 +21,7 @@ mod mcp;
 mod metrics;
 mod orphans;
 mod packed;
+mod pending;
 mod placement;
 mod rates;
 mod reads;

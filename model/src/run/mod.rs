@@ -128,7 +128,7 @@ pub struct Wait {
 
 impl Wait {
     /// What it is for, as a reason of [`Why`](crate::view::Why).
-    pub(crate) const fn reason(&self) -> &'static str {
+    pub const fn reason(&self) -> &'static str {
         match self.on {
             On::Time => "timer",
             On::Child => "child",

@@ -4,7 +4,7 @@
 //!   one job      job, payload, result, why, mandate
 //!   one answer   kept, is_claimed
 //!   many jobs    list, search_jobs           (bounded)
-//!   runs         run, journal, waits, questions, question, link_secret
+//!   runs         run, journal, waits, pending, questions, question, link_secret
 //!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows,
 //!                search_workflows, workflow_metadata, gathered, approvals
 //!   queues       queue, queues, load, lanes, deliverable, deliverable_at, offer, held, lendable, loans, lent, urgency,
@@ -25,6 +25,7 @@ mod known;
 mod lanes;
 mod leasable;
 mod list;
+mod pending;
 mod queue;
 mod run;
 mod scaling;
@@ -45,6 +46,7 @@ pub use known::{Coming, Known, known};
 pub use lanes::{LaneLoad, QueueLanes, lanes};
 pub use leasable::{Leasable, Minimum, leasable};
 pub use list::{Page, list};
+pub use pending::{Pending, pending};
 pub use queue::{
     Limits, Offer, QueueLoad, QueueView, definition, definitions, deliverable, deliverable_at, held, lendable, lent,
     load, loans, offer, queue, queues, ready_by_priority, urgency,

@@ -57,7 +57,8 @@ test("a run's graph grows with it, has side by side what overlapped, and says wh
         workflow: { name: "Print", project_id: "shop", tasks: [{ id: "press", queue: prints }] },
     });
     const section = jobs[0]?.id ?? "";
-    await work.note(lease, [{ key: "~children:1:a", value: { section, print: print.id, stray: "no id" } }]);
+    // The journal knows nothing of them yet.
+    await expect.poll(async () => (await stages(graph)).slice(3)).toEqual([["Now", "print", "section"]]);
     const waits = [
         { key: "section", child: true },
         { key: "ask:publish", signal: "publish", question: { title: "Publish it?" } },
@@ -75,9 +76,18 @@ test("a run's graph grows with it, has side by side what overlapped, and says wh
 
     await work.succeed(sections);
     await expect(node("section")).toContainText(`Done · ${section}`);
-    await work.park(await work.lease(reports), "paid");
-    await expect(node("Now")).toContainText('Waits for the signal "paid"');
+    const again = await work.lease(reports);
+    const later = [
+        { key: "payment", signal: "paid", delay_ms: 7_200_000 },
+        { key: "pause", delay_ms: 600_000 },
+    ];
+    await nodes.call("POST", "/jobs/park", { parks: [{ ...again, waits: later }] });
+    await expect(node("payment")).toContainText('Waits for the signal "paid"; gives up in');
+    await expect(node("pause")).toContainText("Goes on in");
+    await expect(node("print")).toContainText("No worker for its queue");
     await expect(node("publish")).toHaveCount(0);
+    await expect(node("Now")).toHaveCount(0);
+    if (project.name === "desktop") await inspect(page, "run with waits");
 
     await graph.getByRole("group").focus();
     await page.keyboard.press("Tab");
@@ -85,6 +95,42 @@ test("a run's graph grows with it, has side by side what overlapped, and says wh
     await page.keyboard.press("Enter");
     await expect(page.getByRole("heading", { level: 1 })).toHaveText(section);
     await expect(graph).toHaveCount(0);
+});
+
+test("a run's graph has more children than a page, one that it gave up on, and the link of one that it noted", async ({
+    dashboard,
+    nodes,
+    work,
+}, { project }) => {
+    test.skip(project.name === "phone", "the width makes no difference");
+    const graph = dashboard.card("Graph");
+    const id = await work.enqueue("fans");
+    const lease = await work.lease("fans");
+    const spawn = async (queue: string, keys: string[]) => {
+        const jobs = keys.map((key) => ({ key, job: { queue, project_id: "shop" } }));
+        const body = { lease_token: lease.lease_token, jobs };
+        return (await nodes.call<ChildrenAnswer>("POST", `/jobs/${id}/children`, body)).jobs[0]?.id ?? "";
+    };
+    const quick = await spawn("quick", ["quick"]);
+    await work.note(lease, [{ key: "~children:1:a", value: { quick, stray: "no id" } }]);
+    await work.succeed("quick");
+    const slow = await spawn("blades", ["slow"]);
+    await nodes.call("POST", "/jobs/park", {
+        parks: [{ ...lease, waits: [{ key: "slow", child: true, delay_ms: 0 }] }],
+    });
+    await dashboard.open(`jobs/${id}`);
+    await expect(graph).toContainText(`Done · ${quick}`);
+    await expect(graph).toContainText(`Timed out · ${slow}`);
+    await expect(graph).toContainText(`No worker for its queue · ${slow}`);
+    await expect(graph).not.toContainText("stray");
+
+    await spawn(
+        "blades",
+        Array.from({ length: 1_000 }, (_, index) => `blade ${index}`),
+    );
+    // Of these and the run itself, two are drawn.
+    await expect(graph).toContainText("999 open");
+    await expect(graph).toContainText(`No worker for its queue · ${slow}`);
 });
 
 test("the graph of a long run shows its end, reads only what is new, and forgets what a retry drops", async ({

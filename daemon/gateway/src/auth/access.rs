@@ -141,6 +141,7 @@ table! {
     "run.spawn" WORK own, [POST JOB_CHILDREN], "/bravo.v1.Runs/Spawn";
     "run.signal" ENQUEUE own, [POST JOB_SIGNAL], "/bravo.v1.Runs/Signal";
     "run.read_journal" LOOK own, [GET JOB_JOURNAL], "/bravo.v1.Runs/ReadJournal";
+    "run.list_pending" LOOK own, [GET JOB_PENDING], "/bravo.v1.Runs/ListPending";
     "run.list_questions" LOOK own, [GET QUESTIONS], "/bravo.v1.Runs/ListQuestions";
     "run.emit" WORK own, [POST JOB_STREAM], "/bravo.v1.Streams/Emit";
     "run.follow" LOOK own, [GET JOB_STREAM], "/bravo.v1.Streams/Follow";

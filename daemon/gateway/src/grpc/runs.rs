@@ -92,6 +92,14 @@ impl Runs for Api {
         .await
     }
 
+    async fn list_pending(
+        &self,
+        request: Request<proto::ListPendingRequest>,
+    ) -> Result<Response<proto::ListPendingResponse>, Status> {
+        let call = call_of(&request)?;
+        unary(&call, runs::pending(&self.app, &call, request.into_inner())).await
+    }
+
     async fn list_questions(
         &self,
         request: Request<proto::ListQuestionsRequest>,

@@ -86,6 +86,7 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::JOB_ANSWER_LINK, post(links::to_answer))
         .route(paths::JOB_STREAM_LINK, post(links::to_stream))
         .route(paths::JOB_JOURNAL, get(runs::read))
+        .route(paths::JOB_PENDING, get(runs::pending))
         .route(paths::JOB_SIGNAL, post(runs::signal))
         .route(paths::JOB_STREAM, post(streams::emit).get(streams::follow))
         .route(paths::QUESTIONS, get(runs::questions))

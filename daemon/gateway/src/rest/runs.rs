@@ -6,7 +6,8 @@ use axum::extract::{Path, State};
 use bravo_api::convert::runs as convert;
 use bravo_api::json::{
     self, ChildWorkflowBody, ChildrenAnswer, ChildrenBody, JobStateAnswer, JournalAnswer, JournalBody, JournalQuery,
-    ListQuestionsQuery, ParkBody, QuestionListAnswer, RawJson, RunsAnswer, WorkflowStatusAnswer,
+    ListPendingQuery, ListQuestionsQuery, ParkBody, PendingListAnswer, QuestionListAnswer, RawJson, RunsAnswer,
+    WorkflowStatusAnswer,
 };
 use bravo_api::proto;
 use bravo_model::Command;
@@ -120,6 +121,25 @@ pub(super) async fn read(
     Asked(query): Asked<JournalQuery>,
 ) -> Answered {
     problem::ok(&JournalAnswer::from(runs::journal(&app, &call, id, query.after.unwrap_or(0)).await?))
+}
+
+/// List the waits of a run, and its children that have not ended.
+#[utoipa::path(
+    get,
+    path = paths::JOB_PENDING,
+    tag = "runs",
+    operation_id = "listPending",
+    params(("id" = String, Path, description = "The run."), ListPendingQuery),
+    responses((status = 200, description = "A page; empty if the job is no run.", body = PendingListAnswer)),
+)]
+pub(super) async fn pending(
+    State(app): State<Arc<App>>,
+    call: Call,
+    Job(id): Job,
+    Asked(ListPendingQuery { limit, cursor }): Asked<ListPendingQuery>,
+) -> Answered {
+    let request = proto::ListPendingRequest { id: id.to_string(), limit, cursor: cursor.unwrap_or_default() };
+    problem::ok(&PendingListAnswer::from(runs::pending(&app, &call, request).await?))
 }
 
 /// List questions that nobody has answered, those of each project from the oldest on.

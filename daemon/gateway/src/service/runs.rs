@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bravo_api::convert::reads::Freshness;
-use bravo_api::convert::{jobs as convert, runs};
+use bravo_api::convert::{jobs as convert, pending, runs};
 use bravo_api::large::named_signal;
 use bravo_api::template::refuses_answer;
 use bravo_api::{Rejection, proto};
@@ -22,7 +22,7 @@ use futures_util::future::join_all;
 
 use super::jobs::{group, no_job, state_of};
 use super::quotas::{self, Added};
-use super::reads::read as read_group;
+use super::reads::{own_replica, read as read_group};
 use super::templates::blocking;
 use super::{large, workflows, wrong_reply};
 use crate::app::App;
@@ -186,6 +186,24 @@ pub(crate) async fn journal(app: &Arc<App>, call: &Call, id: JobId, after: u32) 
     let found = read_group(app, call, group(app, id)?, query, Freshness::Linearizable).await?;
     let JournalRead { entries, next } = found.unwrap_or_default();
     Ok(runs::journal((entries, next)))
+}
+
+/// The waits of a run, and its children that have not ended. This node's replica answers, so the leader may be of a version
+/// that does not know the call.
+pub(crate) async fn pending(
+    app: &Arc<App>,
+    call: &Call,
+    request: proto::ListPendingRequest,
+) -> Result<proto::ListPendingResponse, Refusal> {
+    let id = convert::job_id(&request.id)?;
+    let group = group(app, id)?;
+    let replica = own_replica(app, call, group, Freshness::Linearizable).await?;
+    let now = app.cluster.now(group);
+    let rows = &*replica.state.read();
+    if !view::job(rows, id.seq).is_some_and(|job| call.caller.sees(&job.project)) {
+        return Err(no_job(id));
+    }
+    pending::page(rows, id, now, &request)
 }
 
 /// Open questions, those of each project from the oldest on: of a project, or of all that the caller sees.

@@ -32,7 +32,7 @@ fn needs(operation: &str) -> Needs {
     match operation {
         "enqueue" | "cancelJob" | "retryJob" | "signalRun" | "makeAnswerLink" => ENQUEUE,
         "writeJournals" | "park" | "spawn" | "spawnWorkflow" | "emit" => WORK,
-        "readJournal" | "listQuestions" | "followRun" | "makeStreamLink" => LOOK,
+        "readJournal" | "listPending" | "listQuestions" | "followRun" | "makeStreamLink" => LOOK,
         "startWorkflow" | "cancelWorkflow" | "pauseWorkflow" | "resumeWorkflow" | "retryWorkflow"
         | "signalWorkflow" | "deleteArtifact" => ENQUEUE,
         "ack" | "nack" | "extend" | "lease" | "addTasks" => WORK,
@@ -86,6 +86,7 @@ fn operation_of(method: &str) -> String {
         ("Jobs", "Enqueue" | "Ack" | "Nack" | "Extend" | "Lease" | "Why") => verb.to_lowercase(),
         ("Runs", "Journal") => "writeJournals".into(),
         ("Runs", "ReadJournal") => "readJournal".into(),
+        ("Runs", "ListPending") => "listPending".into(),
         ("Runs", "ListQuestions") => "listQuestions".into(),
         ("Runs", "RetryFrom") => "retryJob".into(),
         ("Runs", "SpawnWorkflow") => "spawnWorkflow".into(),

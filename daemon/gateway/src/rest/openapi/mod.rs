@@ -61,6 +61,7 @@ use utoipa::OpenApi;
         super::links::to_stream,
         super::runs::signal,
         super::runs::read,
+        super::runs::pending,
         super::runs::questions,
         super::streams::emit,
         super::streams::follow,

@@ -41,7 +41,7 @@ function Shown({ job }: { job: JobAnswer }) {
             <div class="card">
                 <About job={job} />
             </div>
-            <RunGraph job={job} why={why} questions={questions} />
+            <RunGraph job={job} why={why} />
             <Values job={job} />
             <Journal job={job} />
             {/* A stream ends with its job, so a job that is put back needs a new one. */}

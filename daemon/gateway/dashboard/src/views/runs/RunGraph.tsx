@@ -17,7 +17,7 @@ const LONG: Bounds = { stages: 100, breadth: 50, parts: 150 };
 const WHYS_MAX = 50;
 const WHY_MS = 300;
 
-/** What a run has done so far. A job that is no run shows nothing. */
+/** What a run has done so far, and what it waits for. A job that is no run shows nothing. */
 export function RunGraph(run: Run) {
     const journal = useJournal(run.job);
     const { graph, cursor } = route.value.query;
@@ -28,7 +28,7 @@ export function RunGraph(run: Run) {
     const nodes = shown.map((part): GraphNode => {
         const { id, label, child = "" } = part;
         const [why, page] = [whys.get(child), pathOfId(child)];
-        const { tone, text } = why ? standing(why) : part;
+        const { tone, text } = why && isOpen(part) ? standing(why) : part;
         const dependsOn = justBefore(part, shown);
         return page
             ? { id, label, tone, dependsOn, text: `${text} · ${child}`, to: href(page) }
@@ -40,7 +40,7 @@ export function RunGraph(run: Run) {
             note={
                 <>
                     An arrow means “later”, not “depends on”. What ran at the same time is side by side; what has no
-                    known start, such as a wait, is placed at its end.
+                    known start, such as a wait that is over, is placed at its end.
                     {earlier > 0 && ` Left out: ${count(earlier)} before these.`}
                 </>
             }

@@ -1,9 +1,9 @@
-/** A whole journal without its values, read once and then only where it can have changed. */
+/** A whole journal without its values, read once and then only where it can have changed, and what is not in it yet. */
 import { useMemo } from "preact/hooks";
 import { get, path } from "../../api/http";
-import type { EntryAnswer, JobAnswer, JournalAnswer } from "../../api/schema";
+import type { EntryAnswer, JobAnswer, JournalAnswer, PendingAnswer, PendingListAnswer } from "../../api/schema";
 import { SELDOM_MS, useLoad } from "../../state/load";
-import { pathOfId } from "../../state/route";
+import { pathOfId, search } from "../../state/route";
 
 export interface Entry {
     key: string;
@@ -16,17 +16,19 @@ export interface Entry {
 export interface Journal {
     /** By their keys, without what the libraries note for themselves. */
     entries: Map<string, Entry>;
-    /** By the keys of the entries that their ends leave. */
+    /** Waits, and children that have not ended. */
+    pending: PendingAnswer[];
+    /** By the keys of the entries that their ends leave: those that were seen pending, or noted. */
     children: Map<string, { id: string; at: number }>;
     /** The number of the newest entry. */
     last: number;
 }
 
-/** Under such keys Python's library notes the ids of children, and Rust's from ten on. No other answer has them. */
+/** Under such keys Python's library notes the ids of children, and Rust's from ten on. Nodes list no ended ones. */
 const CHILDREN = "~children:";
 const OWN_NOTE = /(^|\/)~/;
 
-const empty = (): Journal => ({ entries: new Map(), children: new Map(), last: 0 });
+const empty = (): Journal => ({ entries: new Map(), pending: [], children: new Map(), last: 0 });
 
 export function stateOf({ error, timed_out, began }: EntryAnswer): Entry["state"] {
     return error != null ? "failed" : timed_out ? "timed out" : began ? "began" : "done";
@@ -35,14 +37,33 @@ export function stateOf({ error, timed_out, began }: EntryAnswer): Entry["state"
 export function useJournal({ id, finished_at }: JobAnswer): Journal | undefined {
     // The retry of a workflow drops entries from the middle, so all is read anew when a run ends or is put back.
     const known = useMemo(() => ({ journal: empty() }), [id, finished_at]);
-    const load = async () => (known.journal = await readOn(id, known.journal));
+    const load = async () => {
+        // In this order, what ends between the two reads is in both and not in neither.
+        const pending = await readPending(id);
+        const journal = await readOn(id, known.journal);
+        for (const { key, child_id, since } of pending)
+            if (child_id) journal.children.set(key, { id: child_id, at: Date.parse(since) });
+        return (known.journal = { ...journal, pending });
+    };
     // A node goes through the whole journal for each read, so a long one is read less often.
-    const everyMs = finished_at ? SELDOM_MS : Math.max(1_000, known.journal.entries.size);
+    const { entries, pending } = known.journal;
+    const everyMs = finished_at ? SELDOM_MS : Math.max(1_000, entries.size + pending.length);
     return useLoad(`${id} ${finished_at ?? ""}`, load, everyMs).data;
 }
 
+async function readPending(id: string): Promise<PendingAnswer[]> {
+    const pending: PendingAnswer[] = [];
+    let cursor: string | undefined;
+    do {
+        const page = await get<PendingListAnswer>(path`/jobs/${id}/pending` + search({ limit: 1_000, cursor }));
+        pending.push(...page.pending);
+        cursor = page.next_cursor ?? undefined;
+    } while (cursor);
+    return pending;
+}
+
 async function readOn(id: string, old: Journal): Promise<Journal> {
-    const journal = { entries: new Map(old.entries), children: new Map(old.children), last: 0 };
+    const journal = { ...empty(), entries: new Map(old.entries), children: new Map(old.children) };
     // The end of a step takes the place of the entry that says that it began.
     const begun = [...old.entries.values()].filter(({ state }) => state === "began").map(({ number }) => number);
     let after: number | null | undefined = Math.max(0, Math.min(old.last, ...begun) - 1);

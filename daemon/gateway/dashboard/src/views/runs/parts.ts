@@ -1,5 +1,5 @@
 /** What a run has done and waits for, each with its time and in words. */
-import type { JobAnswer, QuestionAnswer, WhyAnswer } from "../../api/schema";
+import type { JobAnswer, PendingAnswer, WhyAnswer } from "../../api/schema";
 import { type Tone, toneOf } from "../../ui/Badge";
 import { duration, relative } from "../../ui/format";
 import { briefly, isHeld } from "../workflows/reasons";
@@ -21,7 +21,6 @@ export interface Part {
 export interface Run {
     job: JobAnswer;
     why?: WhyAnswer;
-    questions: QuestionAnswer[];
 }
 
 /** The reasons that only a run has. */
@@ -31,20 +30,16 @@ const LABEL_CHARACTERS_MAX = 60;
 const NOW = Number.MAX_SAFE_INTEGER;
 
 /** Nothing for a job that is no run. */
-export function partsOf(run: Run, { entries, children, last }: Journal): Part[] {
-    if (!last && !run.questions.length && !PARKED.includes(run.why?.reason ?? "")) return [];
+export function partsOf(run: Run, { entries, pending, children, last }: Journal): Part[] {
+    if (!last && !pending.length) return [];
     const ended = [...entries.values()].map((entry) => ofEntry(entry, run.job, children.get(entry.key)));
-    const started = [...children]
-        .filter(([key]) => !entries.has(key))
-        .map(([key, { id, at }]): Part => ({ ...named(key), ...since(at), tone: "busy", text: "Started", child: id }));
-    const asked = run.questions.map(({ name, asked_at, until }, index): Part => ({
-        id: `question ${index}`,
-        label: shortened(name),
-        ...since(Date.parse(asked_at)),
-        tone: "warn",
-        text: `Waits for an answer${until ? `; gives up ${relative(until)}` : ""}`,
-    }));
-    return [...ended, ...started, ...asked, ...present(run, children)];
+    const open = pending.flatMap((one) => {
+        const entry = entries.get(one.key);
+        if (!entry) return ofPending(one);
+        // A child goes on when the wait for it has timed out.
+        return one.child_id && entry.state === "timed out" ? { ...ofPending(one), id: `late ${one.key}` } : [];
+    });
+    return [...ended, ...open, ...present(run, pending)];
 }
 
 const since = (from: number) => ({ from, to: Infinity });
@@ -69,18 +64,27 @@ function ofEntry({ key, at, tookMs, state }: Entry, job: JobAnswer, child?: { id
     return { ...named(key), from, to: at, tone: toneOf(state), text, child: child?.id };
 }
 
-/** What the run itself does now, unless a question or a child shows that. A node names only the oldest wait. */
-function present({ job, why, questions }: Run, children: Journal["children"]): Part[] {
+function ofPending({ key, child_id, waits_for, signal, until, ...one }: PendingAnswer): Part {
+    const part = { ...named(key), ...since(Date.parse(one.since)) };
+    if (child_id) return { ...part, tone: "busy", text: "Started", child: child_id };
+    if (waits_for === "timer") return { ...part, tone: "busy", text: `Goes on ${until ? relative(until) : "later"}` };
+    const [name, end] = [shortened(signal ?? key), until ? `; gives up ${relative(until)}` : ""];
+    return waits_for === "answer"
+        ? { ...part, label: name, tone: "warn", text: `Waits for an answer${end}` }
+        : { ...part, tone: "warn", text: `Waits for the signal "${name}"${end}` };
+}
+
+/** What the run itself does now, unless its waits show that. */
+function present({ job, why }: Run, pending: PendingAnswer[]): Part[] {
     const now = { id: "now", label: "Now", ...since(NOW) };
     if (job.state === "leased") return [{ ...now, tone: "busy", text: "With a worker" }];
     if (!why || why.reason === "not_waiting") return [];
-    const [, oldest = ""] = /"(.*)"/.exec(why.detail) ?? [];
-    if (why.reason === "answer" ? questions.length : why.reason === "child" && children.has(oldest)) return [];
+    if (PARKED.includes(why.reason) && pending.some(({ waits_for }) => waits_for)) return [];
     return [{ ...now, ...standing(why) }];
 }
 
 export function standing(why: WhyAnswer): { tone: Tone; text: string } {
-    // A child may be over and have no entry: it has just ended, or a retry dropped that.
+    // A child may have ended since it was listed.
     const [, end] = /^it is (succeeded|dead|cancelled)$/.exec(why.detail) ?? [];
     if (end) return { tone: toneOf(end), text: end.charAt(0).toUpperCase() + end.slice(1) };
     const isNamed = PARKED.includes(why.reason) && why.reason !== "timer";
