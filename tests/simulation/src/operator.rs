@@ -86,7 +86,9 @@ async fn remove(api: &Api, host: HostId) {
 /// At rest, after an orderly stop: damage to the last write before a crash cannot be told from a write that was torn.
 async fn flip_a_bit(cluster: &Cluster, host: HostId) -> anyhow::Result<()> {
     while !cluster.has_stopped(host) {
-        cluster.stop(host, Duration::from_millis(300));
+        if cluster.process(host).is_some() {
+            cluster.stop(host, Duration::from_millis(300));
+        }
         rest(20..21).await;
     }
     let files: Vec<PathBuf> =
@@ -111,14 +113,15 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     all.filter(|path| path.metadata().is_ok_and(|about| about.len() > 0)).collect()
 }
 
-/// Has a cluster that began with older rules go by the newest.
+/// Has a cluster that began with older rules go by the newest. A new one does so by itself, once all nodes have answered.
 pub(crate) async fn raise_rules(cluster: &Cluster, api: &Api) {
-    if cluster.plan.rules == rules::NEWEST {
-        return;
+    let mut method = Method::GET;
+    if cluster.plan.rules < rules::NEWEST {
+        some_time_in_the_storm().await;
+        count("rules raised");
+        method = Method::POST;
     }
-    some_time_in_the_storm().await;
-    while api.insist(Method::POST, "cluster/upgrade", &Value::Null, None).await.body["rules"] != rules::NEWEST {
+    while api.insist(method.clone(), "cluster/upgrade", &Value::Null, None).await.body["rules"] != rules::NEWEST {
         rest(200..600).await;
     }
-    count("rules raised");
 }

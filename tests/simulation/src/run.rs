@@ -81,6 +81,7 @@ fn simulate(seed: u64) -> anyhow::Result<()> {
     let plan = Plan::draw();
     note(format_args!("{plan:?}"));
     world::with(|world| {
+        world.datagram_bytes = plan.datagram_bytes;
         world.links.as_flattened_mut().iter_mut().for_each(|link| link.delay = plan.delay);
         for host in &mut world.hosts[world::CLIENTS + 1..] {
             (host.disk.sync_time, host.clock.drift) = (plan.sync_time, world.dice.random_range(-500..500));

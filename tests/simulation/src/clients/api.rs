@@ -83,12 +83,23 @@ impl Api {
     }
 
     /// Defines a queue whose jobs do not die of faults alone.
-    pub(super) async fn define(&self, queue: &str, max_in_flight: Option<usize>) -> anyhow::Result<()> {
-        let backoff = json!({ "initial_ms": 10, "factor": 1, "max_ms": 100 });
-        let body = json!({ "max_attempts": 1_000, "backoff": backoff, "max_in_flight": max_in_flight });
+    pub(super) async fn define(&self, queue: &str, mut body: Value) -> anyhow::Result<()> {
+        body["max_attempts"] = json!(1_000);
+        body["backoff"] = json!({ "initial_ms": 10, "factor": 1, "max_ms": 100 });
         let answer = self.insist(Method::PUT, &format!("queues/{queue}"), &body, None).await;
         anyhow::ensure!(answer.is_ok(), "defining the queue {queue}: {answer:?}");
         Ok(())
+    }
+
+    /// Waits until all jobs of a queue have ended.
+    pub(super) async fn until_empty(&self, queue: &str) {
+        loop {
+            let counts = self.get(&format!("queues/{queue}?consistency=linearizable")).await.body;
+            if ["ready", "scheduled", "blocked", "leased"].iter().all(|state| counts[state] == 0) {
+                return;
+            }
+            rest(300..600).await;
+        }
     }
 
     /// One job, if there is one soon.
@@ -107,8 +118,9 @@ impl Api {
         (item["id"], item["lease_token"]) = (job["id"].clone(), job["lease_token"].clone());
         let (path, body) = (format!("jobs/{call}"), json!({ list: [item] }));
         loop {
-            let result = self.insist(Method::POST, &path, &body, None).await.body["results"][0].take();
-            if result["ok"] == true || result["code"] == "lease_lost" {
+            let result = self.insist(Method::POST, &path, &body, None).await.body["results"][0].clone();
+            // A job that was withdrawn is not found.
+            if result["ok"] == true || result["code"] == "lease_lost" || result["code"] == "not_found" {
                 return result;
             }
             rest(50..300).await;
@@ -120,7 +132,8 @@ impl Api {
         while self.cluster.hosts().contains(&host) {
             match self.rest.get(public(host), "/ready").await {
                 Ok(answer) if answer.is_ok() => return,
-                answer => note(format_args!("node {host} is not ready: {answer:?}")),
+                Ok(answer) => note(format_args!("node {host} is not ready: {}", answer.body)),
+                Err(error) => note(format_args!("node {host} does not answer: {error:#}")),
             }
             rest(200..400).await;
         }

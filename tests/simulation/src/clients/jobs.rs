@@ -8,7 +8,7 @@ use bravo_tests::process::{Call, End, Final, Finals, Leased, Recorder, Said, Tas
 use futures_util::future::join_all;
 use http::Method;
 use parking_lot::Mutex;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::api::{PATIENCE, text};
 use super::fence::Fence;
@@ -37,7 +37,7 @@ impl Jobs {
     }
 
     pub(super) async fn prepare(&self) -> anyhow::Result<()> {
-        self.api.define(QUEUE, None).await
+        self.api.define(QUEUE, json!({})).await
     }
 
     pub(super) fn start(self: &Arc<Self>, crew: &Crew) {
@@ -138,13 +138,7 @@ impl Jobs {
     }
 
     pub(super) async fn until_done(&self) {
-        loop {
-            let queue = self.api.get(&format!("queues/{QUEUE}?consistency=linearizable")).await.body;
-            if ["ready", "scheduled", "blocked", "leased"].iter().all(|state| queue[state] == 0) {
-                return;
-            }
-            rest(300..600).await;
-        }
+        self.api.until_empty(QUEUE).await;
     }
 
     pub(super) async fn judge(&self) {

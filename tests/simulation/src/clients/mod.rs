@@ -2,6 +2,7 @@
 
 mod api;
 mod artifacts;
+mod batches;
 mod fence;
 mod jobs;
 mod runs;
@@ -16,6 +17,7 @@ use tokio_util::task::TaskTracker;
 
 pub(crate) use self::api::Api;
 use self::artifacts::Artifacts;
+use self::batches::Batches;
 use self::jobs::Jobs;
 use self::runs::Runs;
 use self::schedule::Schedule;
@@ -26,6 +28,7 @@ use crate::plan::{Plan, rest};
 pub(crate) struct Clients {
     crew: Crew,
     jobs: Arc<Jobs>,
+    batches: Option<Arc<Batches>>,
     workflows: Option<Arc<Workflows>>,
     runs: Option<Arc<Runs>>,
     schedule: Option<Schedule>,
@@ -73,6 +76,7 @@ impl Clients {
         Self {
             crew: Crew::default(),
             jobs: Jobs::new(api),
+            batches: plan.has_batches.then(|| Batches::new(api)),
             workflows: plan.has_workflows.then(|| Workflows::new(api)),
             runs: plan.has_runs.then(|| Runs::new(api)),
             schedule: plan.has_schedule.then(|| Schedule::new(api)),
@@ -83,6 +87,9 @@ impl Clients {
     /// Defines what the work needs.
     pub(crate) async fn prepare(&self) -> anyhow::Result<()> {
         self.jobs.prepare().await?;
+        if let Some(batches) = &self.batches {
+            batches.prepare().await?;
+        }
         if let Some(workflows) = &self.workflows {
             workflows.prepare().await?;
         }
@@ -98,6 +105,7 @@ impl Clients {
     /// Starts what any rules have.
     pub(crate) fn start(&self) {
         self.jobs.start(&self.crew);
+        self.batches.iter().for_each(|batches| batches.start(&self.crew));
         self.workflows.iter().for_each(|workflows| workflows.start(&self.crew));
         self.artifacts.iter().for_each(|artifacts| artifacts.start(&self.crew));
     }
@@ -113,6 +121,9 @@ impl Clients {
         self.crew.producers.close();
         self.crew.producers.wait().await;
         self.jobs.until_done().await;
+        if let Some(batches) = &self.batches {
+            batches.until_done().await;
+        }
         if let Some(workflows) = &self.workflows {
             workflows.until_done().await;
         }
@@ -127,6 +138,9 @@ impl Clients {
     /// Reads everything back, and holds it against what clients were told.
     pub(crate) async fn judge(&self) {
         self.jobs.judge().await;
+        if let Some(batches) = &self.batches {
+            batches.judge().await;
+        }
         if let Some(workflows) = &self.workflows {
             workflows.judge().await;
         }

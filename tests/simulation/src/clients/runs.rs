@@ -36,7 +36,7 @@ impl Runs {
     }
 
     pub(super) async fn prepare(&self) -> anyhow::Result<()> {
-        self.api.define(QUEUE, None).await
+        self.api.define(QUEUE, json!({})).await
     }
 
     pub(super) fn start(self: &Arc<Self>, crew: &Crew) {
@@ -124,14 +124,7 @@ impl Runs {
     }
 
     pub(super) async fn until_done(&self) {
-        let started = self.started.lock().clone();
-        for id in started {
-            while ["ready", "scheduled", "blocked", "leased"]
-                .contains(&&*text(&self.api.get(&format!("jobs/{id}")).await.body["state"]))
-            {
-                rest(300..600).await;
-            }
-        }
+        self.api.until_empty(QUEUE).await;
     }
 
     pub(super) async fn judge(&self) {

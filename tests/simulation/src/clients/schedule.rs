@@ -6,11 +6,15 @@ use http::Method;
 use serde_json::json;
 
 use super::Api;
+use crate::plan::STORM;
 use crate::verdict::{broken, count};
 
 const QUEUE: &str = "ticks";
-/// How far the newest tick may lie from the true time in a cluster that is whole.
-const LATE_MS_MAX: u64 = 3_000;
+/// How far the newest tick may be ahead of the true time.
+const EARLY_MS_MAX: u64 = 1_000;
+/// And behind. When all nodes start anew and clocks disagree the cluster goes by the one that is behind, so that it may miss
+/// the time for which it was down, and catches up slowly.
+const LATE_MS_MAX: u64 = STORM.as_millis() as u64 + 5_000;
 
 pub(super) struct Schedule {
     api: Api,
@@ -38,7 +42,7 @@ impl Schedule {
         if let Some(pair) = ticks.windows(2).find(|pair| pair[1] != pair[0] + 1_000) {
             broken("a tick came twice or never", format_args!("{pair:?}"));
         }
-        if ticks.last().is_none_or(|last| last.abs_diff(now) > LATE_MS_MAX) {
+        if ticks.last().is_none_or(|last| !(now - LATE_MS_MAX..now + EARLY_MS_MAX).contains(last)) {
             broken("a schedule is out of time", format_args!("its last tick is {:?} at {now}", ticks.last()));
         }
     }

@@ -53,7 +53,7 @@ impl Workflows {
     }
 
     pub(super) async fn prepare(&self) -> anyhow::Result<()> {
-        self.api.define(QUEUE, Some(IN_FLIGHT_MAX)).await
+        self.api.define(QUEUE, json!({ "max_in_flight": IN_FLIGHT_MAX })).await
     }
 
     pub(super) fn start(self: &Arc<Self>, crew: &Crew) {

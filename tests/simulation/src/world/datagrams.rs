@@ -31,7 +31,7 @@ impl World {
         self.sent(bytes);
         let link = self.links[self.host()][host_at(*to.ip()).ok_or(libc::ENETUNREACH)?];
         for _ in 0..1 + u8::from(self.dice.random_bool(link.doubled)) {
-            if link.cuts == 0 && !self.dice.random_bool(link.loss) {
+            if link.cuts == 0 && bytes.len() <= self.datagram_bytes && !self.dice.random_bool(link.loss) {
                 let (delay, bytes) = (self.about(link.delay), bytes.to_vec());
                 self.after(delay, move |world| world.arrive(from, to, bytes));
             }

@@ -60,6 +60,8 @@ pub(crate) struct World {
     pub(crate) hosts: Vec<Host>,
     /// By sender and receiver.
     pub(crate) links: [[Link; HOSTS]; HOSTS],
+    /// Larger datagrams are lost.
+    pub(crate) datagram_bytes: usize,
     /// A host that was found in a busy loop.
     pub(crate) spinning: Option<HostId>,
     events: BTreeMap<EventId, Event>,
@@ -88,6 +90,7 @@ impl World {
             dice: StdRng::seed_from_u64(seed),
             hosts: (0..HOSTS).map(|_| Host::default()).collect(),
             links: Default::default(),
+            datagram_bytes: usize::MAX,
             spinning: None,
             events: BTreeMap::new(),
             events_planned: 0,
