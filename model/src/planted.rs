@@ -38,7 +38,7 @@ pub enum Bug {
     AckByOldToken,
     /// So does an entry of a run's journal.
     JournalByOldToken,
-    /// A partition uses the leases that it holds on loan once more.
+    /// A queue's home takes leases for given back that are still held, and lends them a second time.
     LoanCountedTwice,
     /// A run parks though its signal is there already.
     WakeUpLostAtPark,

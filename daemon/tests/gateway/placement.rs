@@ -178,6 +178,28 @@ async fn a_repetition_gets_its_first_answer_whichever_rules_it_meets() {
     }
 }
 
+/// As when it comes to a node that has yet to learn of a limit.
+#[tokio::test]
+async fn a_repetition_gets_its_first_answer_whichever_limits_of_queues_it_meets() {
+    let node = Node::start().await;
+    // It waits until the new cluster has placement.
+    node.place_all(None).await;
+    let jobs = [json!({"queue": "q", "order_key": "line"}), job("p"), json!({"queue": "other"})];
+    let all = async || {
+        let mut ids = Vec::new();
+        for key in ["a", "b", "c", "d", "e", "f"] {
+            ids.push(node.enqueue(key, &jobs).await);
+            ids.push(node.enqueue(&format!("{key}-alone"), &jobs[1..2]).await);
+        }
+        ids
+    };
+    node.put("/api/v1/queues/q", json!({"max_ready": 1_000})).await.ok();
+    let first = all().await;
+    node.put("/api/v1/queues/q", json!({})).await.ok();
+    node.put("/api/v1/queues/other", json!({"max_ready": 1_000})).await.ok();
+    assert_eq!(all().await, first);
+}
+
 #[tokio::test]
 async fn keys_and_limits_hold_across_changes_and_a_refused_call_leaves_its_key_free() {
     let node = Node::start().await;

@@ -66,9 +66,6 @@ impl State<'_> {
     pub(super) fn allowed(&mut self, number: u32, held_max: u64) -> u64 {
         let now = self.now();
         let queue = self.queue(number);
-        if queue.def.borrows() && Bug::LoanCountedTwice.is_planted() {
-            return held_max.saturating_mul(2);
-        }
         if queue.def.borrows() {
             return held_max.saturating_sub(queue.stats.count(JobState::Leased));
         }

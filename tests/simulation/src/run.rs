@@ -124,7 +124,7 @@ async fn story(cluster: &Arc<Cluster>, api: &Api, clients: &Clients) -> anyhow::
     let operated = async {
         let raised = async {
             operator::raise_rules(cluster, api).await;
-            clients.start_runs();
+            clients.start_newer();
         };
         tokio::join!(operator::change_members(cluster, api), raised).0
     };

@@ -13,6 +13,7 @@ use bravo_cluster::raft::group::Group;
 use bravo_cluster::{CallError, Repeat, homes};
 use bravo_common::ids::{GroupId, partition_group};
 use bravo_model::command::{Lease, Lend};
+use bravo_model::planted::Bug;
 use bravo_model::{Command, Envelope, Name, Refusal, Reply, Time, view};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
@@ -125,7 +126,8 @@ impl Dispatch {
             let state = group.replica.state.read();
             (view::held(&*state, queue), view::urgency(&*state, queue))
         };
-        let lend = Lend { queue: queue.clone(), to: group.replica.partition, as_of, held, unused, max };
+        let said = if Bug::LoanCountedTwice.is_planted() { 0 } else { held };
+        let lend = Lend { queue: queue.clone(), to: group.replica.partition, as_of, held: said, unused, max };
         let home = self.home_of(queue);
         // What is given back must not come back twice.
         let repeat = if unused > 0 { Repeat::Never } else { Repeat::Safe };

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bravo_model::limits::INLINE_BYTES_MAX;
 use bravo_tests::process::noise;
 use http::Method;
 use parking_lot::Mutex;
@@ -30,7 +31,8 @@ impl Artifacts {
 
     async fn put(self: Arc<Self>, key: String) {
         let path = format!("artifacts/files/{}", one_of(&["a", "b", "c"]));
-        let content = json!(noise(&key, one_of(&[100, 5_000, 40_000])));
+        // With its quotes the larger one is too large for the log, and becomes a chunk.
+        let content = json!(noise(&key, one_of(&[100, INLINE_BYTES_MAX])));
         let answer = self.api.insist(Method::PUT, &path, &content, Some(&key)).await;
         let Some(version) = answer.body["version"].as_u64() else { return broken("an upload is refused", answer.body) };
         if self.stored.lock().insert((path.clone(), version), content).is_some() {

@@ -105,13 +105,13 @@ impl Clients {
     /// Starts what any rules have.
     pub(crate) fn start(&self) {
         self.jobs.start(&self.crew);
-        self.batches.iter().for_each(|batches| batches.start(&self.crew));
         self.workflows.iter().for_each(|workflows| workflows.start(&self.crew));
         self.artifacts.iter().for_each(|artifacts| artifacts.start(&self.crew));
     }
 
     /// Starts what needs newer rules.
-    pub(crate) fn start_runs(&self) {
+    pub(crate) fn start_newer(&self) {
+        self.batches.iter().for_each(|batches| batches.start(&self.crew));
         self.runs.iter().for_each(|runs| runs.start(&self.crew));
     }
 

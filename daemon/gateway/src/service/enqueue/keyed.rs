@@ -3,8 +3,8 @@
 //! The key has a home among the partitions. If all jobs go there, one command finds out all there is. Else the call begins
 //! there, and gets a number; under the key and this number each partition takes its portion.
 //!
-//! Where placement rules decide, the home keeps with the number where each job goes. A repetition follows what it finds at
-//! the home, so it does not matter which rules its node knows.
+//! The home keeps with the number where each job goes. A repetition follows what it finds there, so it does not matter which
+//! placement rules and limits of queues its node knows. A cluster that has no placement yet keeps the number alone.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use bravo_cluster::{Repeat, homes};
 use bravo_common::ids::partition_group;
 use bravo_model::command::{Idempotency, NewJob};
 use bravo_model::placement::Plan;
-use bravo_model::{Code, Command, Envelope, Refusal, Reply};
+use bravo_model::{Code, Command, Envelope, Refusal, Reply, rules};
 
 use super::all_or_none::{self, Outcome};
 use super::permit::Permit;
@@ -74,7 +74,8 @@ impl<'a> Keyed<'a> {
         if placed.is_none() && self.is_at_home(&usual) {
             return self.at_home(jobs).await;
         }
-        self.in_several(&jobs, &usual, placed).await
+        let may_plan = self.app.cluster.rules() >= rules::PLACEMENT;
+        self.in_several(&jobs, &usual, placed.or_else(|| may_plan.then(|| usual.clone()))).await
     }
 
     /// The partition of each job where there are no placement rules.
