@@ -71,6 +71,10 @@ async fn a_run_waits_for_people_and_other_runs_without_a_worker() {
     cluster.pass(DAY).await;
     let asked = cluster.client().questions(Default::default()).await.unwrap().questions;
     assert_eq!(asked[0].question.as_ref().unwrap().title, "Publish?");
+    let list = bravo_client::proto::ListPendingRequest { id: run.id().into(), ..Default::default() };
+    let pending = cluster.client().pending(list).await.unwrap().pending;
+    let waits: Vec<_> = pending.iter().map(|one| (one.waits_for.as_str(), one.signal.as_str())).collect();
+    assert_eq!(waits, [("answer", "publish")]);
     run.answer("publish", &true).await.unwrap();
     assert_eq!(run.answer("publish", &false).await.unwrap_err().code(), Some(Code::Conflict));
     assert_eq!(result::<String>(&run).await.unwrap(), "<publish 20 parts of <plan tea>>");
