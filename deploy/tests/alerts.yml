@@ -192,6 +192,32 @@ tests:
               summary: The breaker of codegen holds its jobs back
               runbook_url: docs/monitoring.md#bravobreakeropen
 
+  - name: damage is found, and repaired soon at one node and late at another
+    interval: 1m
+    input_series:
+      - { series: 'bravo_damage_found_total{job="bravo",instance="a",kind="log"}', values: 0x9 1x80 }
+      - { series: 'bravo_damage_unrepaired{job="bravo",instance="a",kind="log"}', values: 0x9 1x2 0x70 }
+      - { series: 'bravo_damage_unrepaired{job="bravo",instance="b",kind="no_majority"}', values: 0x9 1x30 0x40 }
+    alert_rule_test:
+      - { alertname: BravoDamageFound, eval_time: 9m, exp_alerts: [] }
+      - { alertname: BravoDamageFound, eval_time: 75m, exp_alerts: [] }
+      - alertname: BravoDamageFound
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: bravo, instance: a, kind: log }
+            exp_annotations:
+              summary: Node a found damage (log)
+              runbook_url: docs/monitoring.md#bravodamagefound
+      - { alertname: BravoDamageStays, eval_time: 20m, exp_alerts: [] }
+      - { alertname: BravoDamageStays, eval_time: 45m, exp_alerts: [] }
+      - alertname: BravoDamageStays
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: bravo, instance: b, kind: no_majority }
+            exp_annotations:
+              summary: Damage at b is not repaired (no_majority)
+              runbook_url: docs/monitoring.md#bravodamagestays
+
   - name: requests are shed for minutes
     interval: 1m
     input_series:

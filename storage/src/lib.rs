@@ -2,6 +2,7 @@
 
 pub mod blob;
 pub mod cache;
+pub mod damaged;
 pub mod identity;
 pub mod log;
 pub mod snapshot;

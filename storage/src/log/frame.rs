@@ -128,7 +128,12 @@ impl FrameBuilder {
 
 /// The frame header at `offset` of a segment's bytes, if there is a valid one.
 pub(crate) fn header_at(bytes: &[u8], segment: u32, offset: usize) -> Option<FrameHeader> {
-    let head = bytes.get(offset..offset + FRAME_HEADER)?;
+    header_of(bytes.get(offset..)?, segment, offset)
+}
+
+/// The same, of bytes that were read from `offset` on.
+pub(crate) fn header_of(bytes: &[u8], segment: u32, offset: usize) -> Option<FrameHeader> {
+    let head = bytes.get(..FRAME_HEADER)?;
     if u32_at(head, 0) != MAGIC || u32_at(head, 4) != header_crc(head, segment, offset) {
         return None;
     }

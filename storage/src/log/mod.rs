@@ -28,6 +28,7 @@ mod queue;
 mod record;
 mod recovery;
 mod roll;
+mod scrub;
 mod segment;
 mod shared;
 pub mod testing;
@@ -54,6 +55,7 @@ pub use self::{
     disk::{DirDisk, Disk, DiskFile},
     error::LogError,
     group::GroupLog,
+    scrub::{LogDamage, LogScrub},
 };
 use self::{queue::Queue, recovery::Recovered, segment::Segments, shared::Group, shared::Inner, writer::Writer};
 
@@ -133,6 +135,8 @@ impl SharedLog {
             cached: AtomicUsize::new(0),
             tickets: AtomicU64::new(0),
             holder: Mutex::new(None),
+            durable: Mutex::default(),
+            left: Default::default(),
         });
         let writer = Writer::new(inner.clone(), written, tail)?;
         let thread = std::thread::Builder::new()

@@ -4,13 +4,13 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize},
+        atomic::{AtomicU32, AtomicU64, AtomicUsize},
     },
 };
 
 use parking_lot::Mutex;
 
-use super::{GroupId, LogOptions, index::GroupIndex, queue::Queue, segment::Segments};
+use super::{GroupId, LogOptions, index::GroupIndex, queue::Queue, scrub::Place, segment::Segments};
 
 /// One group. Lock order: a group's index, then the queue.
 pub(crate) struct Group {
@@ -28,6 +28,10 @@ pub(crate) struct Inner {
     pub(crate) tickets: AtomicU64,
     /// The group that needs the oldest segment.
     pub(crate) holder: Mutex<Option<GroupId>>,
+    /// All before this place is written for good, and segments before its own are sealed.
+    pub(crate) durable: Mutex<Place>,
+    /// Nothing more is written to segments up to this one.
+    pub(crate) left: AtomicU32,
 }
 
 impl Inner {

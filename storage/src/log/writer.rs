@@ -69,6 +69,7 @@ impl Writer {
                 file.create(&inner, &groups, &mut frame, None)?
             }
         };
+        *inner.durable.lock() = (tail.segment, tail.synced_upto);
         let mut writer = Writer {
             inner,
             groups,
@@ -255,7 +256,8 @@ impl Writer {
 
     /// Sees to it that a frame of `needed` bytes fits, with a new segment if need be.
     fn make_room(&mut self, needed: usize) -> Result<(), LogError> {
-        if self.tail.offset + needed + SEAL_BYTES <= self.tail.capacity {
+        let is_left = self.tail.segment <= self.inner.left.load(Ordering::Relaxed);
+        if !is_left && self.tail.offset + needed + SEAL_BYTES <= self.tail.capacity {
             return Ok(());
         }
         // The new segment will say where this one ends, and must not outlive that end.
@@ -309,6 +311,7 @@ impl Writer {
         }
         metrics::histogram!("bravo_log_fsync_seconds").record(begin.elapsed());
         self.tail.synced_upto = self.tail.offset;
+        *self.inner.durable.lock() = (self.tail.segment, self.tail.offset);
         Ok(())
     }
 }

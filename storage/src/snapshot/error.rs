@@ -21,7 +21,7 @@ pub enum SnapshotError {
     /// The file is not what was written.
     #[error(
         "snapshot {path} is damaged: {reason}. The log is purged behind it, so no older snapshot can stand in; \
-         replace this node's data from its peers{}",
+         the node repairs it from a majority of its peers{}",
         if *.older { " (an older snapshot exists; it is only right if the log still reaches back to it)" } else { "" }
     )]
     Damaged {
@@ -52,6 +52,18 @@ impl SnapshotError {
     pub fn is_full(&self) -> bool {
         let full = |source: &io::Error| matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
         matches!(self, Self::Io { source, .. } if full(source))
+    }
+
+    /// What is damaged, if a file is gone or does not give back what was written.
+    pub fn damage(&self) -> Option<String> {
+        match self {
+            Self::Damaged { path, reason, .. } => Some(format!("snapshot {} is damaged: {reason}", path.display())),
+            Self::Io { action, source, .. } if *action == "read" || source.kind() == ErrorKind::NotFound => {
+                Some(self.to_string())
+            }
+            Self::Engine(EngineError::Snapshot(_)) => Some(self.to_string()),
+            _ => None,
+        }
     }
 
     pub(super) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {

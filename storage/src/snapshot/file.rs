@@ -122,6 +122,13 @@ impl SnapshotFile {
         Ok(None)
     }
 
+    /// An error unless a start would find its files and read their index, or else a newer snapshot.
+    pub fn check_files(&self) -> Result<(), SnapshotError> {
+        let Err(error) = Self::open_unverified(self.path(), self.name(), &[]) else { return Ok(()) };
+        let names = temp::names(self.path().parent().unwrap_or(Path::new(".")), |_| {})?;
+        if names.last().is_some_and(|newest| *newest > self.name()) { Ok(()) } else { Err(error) }
+    }
+
     /// The rows in key order, streamed. Their hashes are not compared.
     pub fn rows(&self) -> SnapshotRows {
         SnapshotRows::new(self.pieces.clone())

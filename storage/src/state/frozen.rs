@@ -18,6 +18,17 @@ pub struct Frozen {
     view: Arc<View>,
 }
 
+/// The digest of some neighbouring rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Digested {
+    /// BLAKE3 of them.
+    pub hash: [u8; 32],
+    /// How many bytes that covers.
+    pub bytes: u64,
+    /// The key of the row behind them, if there is one.
+    pub next: Option<Key>,
+}
+
 /// The pages come first, so that they are let go before the layers: a store that finds its layers
 /// unshared may then change its pages in place.
 struct View {
@@ -77,15 +88,24 @@ impl Frozen {
     /// BLAKE3 over all rows, each as length and bytes of its key, then length and bytes of its
     /// value: equal on all replicas at one applied index.
     pub fn digest(&self) -> Result<[u8; 32], EngineError> {
-        let mut hasher = blake3::Hasher::new();
-        self.for_each(&mut |key, value| {
+        Ok(self.digest_from(&Key::LOWEST, u64::MAX)?.hash)
+    }
+
+    /// The same of the rows from `from` on, until they are `bytes` or more.
+    pub fn digest_from(&self, from: &Key, bytes: u64) -> Result<Digested, EngineError> {
+        let (mut hasher, mut next) = (blake3::Hasher::new(), None);
+        self.for_each_in(from, None, &mut |key, value| {
+            if hasher.count() >= bytes {
+                next = Some(*key);
+                return false;
+            }
             hasher.update(&[key.as_slice().len() as u8]);
             hasher.update(key.as_slice());
             hasher.update(&(value.len() as u32).to_le_bytes());
             hasher.update(value);
             true
         })?;
-        Ok(hasher.finalize().into())
+        Ok(Digested { hash: hasher.finalize().into(), bytes: hasher.count(), next })
     }
 
     /// An error once a spilled row could not be read, here or by the store.

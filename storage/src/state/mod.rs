@@ -40,7 +40,7 @@ pub use changes::Moment;
 pub use engine::{Engine, EngineError};
 pub use engine_memory::MemoryEngine;
 pub use engine_sled::Engines;
-pub use frozen::Frozen;
+pub use frozen::{Digested, Frozen};
 pub use maintain::Maintenance;
 pub use options::{End, SpillTable, StateOptions};
 pub use page::{Page, PageId};

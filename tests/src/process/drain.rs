@@ -137,7 +137,7 @@ pub async fn settled_digests(procs: &Procs) -> anyhow::Result<()> {
 
 fn compared(body: &Value) -> anyhow::Result<()> {
     let partitions = body["partitions"].as_array().with_context(|| format!("no digests: {body}"))?;
-    for partition in partitions {
+    for partition in partitions.iter().chain([&body["meta"]]) {
         let replicas = partition["replicas"].as_array().map(Vec::as_slice).unwrap_or_default();
         anyhow::ensure!(replicas.len() == 3, "not all replicas answered: {partition}");
         let same = replicas.windows(2).all(|pair| pair[0]["digest"] == pair[1]["digest"]);

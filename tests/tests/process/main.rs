@@ -16,6 +16,7 @@ mod demo;
 mod failed_sync;
 mod fairness;
 mod full_disk;
+mod healing;
 mod kills;
 mod links;
 mod members;

@@ -10,6 +10,7 @@ mod any_answer;
 mod artifacts;
 mod dispatch;
 mod groups;
+mod healing;
 mod membership;
 pub mod queries;
 mod replication;
@@ -29,6 +30,7 @@ pub use any_answer::AnyAnswer;
 pub use artifacts::*;
 pub use dispatch::*;
 pub use groups::*;
+pub use healing::*;
 pub use membership::*;
 pub use queries::{AnyQuery, Query, Searched};
 pub use replication::*;
@@ -148,6 +150,10 @@ calls! {
     Emit => Done(()),
     ReadStream => Streamed(StreamPart),
     AwaitEnd => Waiting(bool),
+    GetSliceDigest => Slice(Option<SliceDigest>),
+    SetAside => Done(()),
+    AskRepair => Repair(Option<RepairOffer>),
+    ReadRepair => Chunk(Option<Bytes>),
 }
 
 /// Any reply, or why there is none, as it travels.
@@ -214,4 +220,8 @@ pub enum Response {
     Unsupported,
     /// What a run told.
     Streamed(StreamPart),
+    /// The digest of some rows; none: the replica has applied later entries already.
+    Slice(Option<SliceDigest>),
+    /// A snapshot for a repair; none: it is not ready yet.
+    Repair(Option<RepairOffer>),
 }

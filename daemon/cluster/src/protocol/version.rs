@@ -53,7 +53,11 @@ pub(crate) fn of_request(request: &Request) -> u32 {
         | Request::LiftFolder(_)
         | Request::Emit(_)
         | Request::ReadStream(_)
-        | Request::AwaitEnd(_) => 16,
+        | Request::AwaitEnd(_)
+        | Request::GetSliceDigest(_)
+        | Request::SetAside(_)
+        | Request::AskRepair(_)
+        | Request::ReadRepair(_) => 16,
         Request::QueryLeader(call) if is_new(&call.query) => 16,
         Request::QueryReplica(call) if is_new(&call.query) => 16,
         Request::Relay(relay) => of_request(&relay.request),

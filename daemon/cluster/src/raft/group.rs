@@ -16,11 +16,10 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Raft, RaftMetrics};
 
 use super::log::RaftLog;
-use super::machine::Machine;
+use super::machine::{Machine, Newest};
 use super::network::NetworkFactory;
 use super::proposer::{ProposeError, Proposer, ProposerOptions, unconfirmed};
 use super::replica::Replica;
-use super::scrub;
 use crate::members::Member;
 use crate::raft_types::runtime::guarded;
 use crate::raft_types::{Batch, TypeConfig};
@@ -40,7 +39,8 @@ pub struct Group {
     pub replica: Arc<Replica>,
     proposer: Proposer,
     pub(super) snapshot_log_bytes: RangeInclusive<u64>,
-    log: GroupLog,
+    pub(super) log: GroupLog,
+    pub(super) newest: Newest,
 }
 
 /// What a group needs to start.
@@ -86,11 +86,11 @@ impl Group {
         let raft = Raft::new(replica.node, options.raft, network, RaftLog::new(log.clone()), machine);
         let raft = guarded(tasks, replica.group, raft).await?;
         let proposer = Proposer::start(raft.clone(), replica.clone(), options.proposer, tasks);
-        let group = Self { raft, replica, proposer, snapshot_log_bytes: options.snapshot_log_bytes, log };
+        let group = Self { raft, replica, proposer, snapshot_log_bytes: options.snapshot_log_bytes, log, newest };
         let name = group_name(group.replica.group);
         tasks.spawn_essential(format!("watching the leader of {name}"), group.clone().follow_leader());
         tasks.spawn_essential(format!("timers of {name}"), group.clone().run_timer());
-        tasks.spawn_essential(format!("checking the snapshot of {name}"), scrub::run(group.replica.clone(), newest));
+        tasks.spawn_essential(format!("checking the snapshot of {name}"), group.clone().scrub_after_start());
         Ok(group)
     }
 

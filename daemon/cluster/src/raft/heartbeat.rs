@@ -17,6 +17,10 @@ use super::pace::turn;
 /// Longest sleep: a group that was just formed, or has lost its leader, is noticed within this.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
+/// A replica that is set aside waits so many times as long as others. It does stand at last, since no other one may
+/// have all of the log.
+const SET_ASIDE_WAITS: u32 = 4;
+
 /// The times of elections.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
@@ -71,7 +75,8 @@ pub async fn run(node: NodeId, groups: Vec<Group>, timing: Timing) {
                 continue;
             }
             let alone = voters.len() == 1;
-            let patience = if alone { Duration::ZERO } else { one.patience };
+            let times = if one.group.replica.is_set_aside() { SET_ASIDE_WAITS } else { 1 };
+            let patience = if alone { Duration::ZERO } else { one.patience * times };
             let due = (one.group.replica.heard() + patience).max(one.not_before);
             if due > now {
                 wake = wake.min(due);

@@ -108,9 +108,9 @@ impl Replica {
         self.known_leader.progress.hear(committed, self.applied(), Moment::now() - ago);
     }
 
-    /// How old this replica may be while another node leads.
+    /// How old this replica may be while another node leads. One that is set aside is too old for any read.
     pub fn age(&self) -> Duration {
-        self.known_leader.progress.age(self.applied())
+        if self.is_set_aside() { Duration::MAX } else { self.known_leader.progress.age(self.applied()) }
     }
 
     /// The leader is this one now; none: nobody that this node knows of.
@@ -133,9 +133,11 @@ impl Group {
     /// Follows who leads, until the group ends. This node leads once all of earlier terms is applied here.
     pub(super) async fn follow_leader(self) {
         let (replica, mut metrics) = (&*self.replica, self.raft.server_metrics());
+        let mut findings = replica.watch_findings();
         loop {
             let now = metrics.borrow_and_update().current_leader;
-            let is_leader = now == Some(replica.node) && self.raft.is_leader();
+            // A replica that differs may pass its log on until it has handed over, but its answers would be wrong.
+            let is_leader = now == Some(replica.node) && self.raft.is_leader() && !replica.differs();
             if is_leader {
                 replica.leadership.followers.lead(replica.group, replica.node, &self.voters());
             }
@@ -152,7 +154,12 @@ impl Group {
             }
             let leader = if is_leader { Some(replica.node) } else { now.filter(|id| *id != replica.node) };
             replica.set_leader(leader, now_term);
-            if metrics.changed().await.is_err() {
+            let has_ended = tokio::select! {
+                biased;
+                changed = metrics.changed() => changed.is_err(),
+                _ = findings.changed() => false,
+            };
+            if has_ended {
                 replica.stopped.store(true, Ordering::Release);
                 return;
             }

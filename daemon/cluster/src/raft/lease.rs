@@ -63,6 +63,9 @@ impl Leadership {
 impl Group {
     /// Waits until a read of this node's state is linearizable; this node must lead.
     pub async fn linearize(&self) -> Result<(), ProposeError> {
+        if self.replica.differs() {
+            return Err(ProposeError::NotLeader(self.replica.leader().filter(|id| *id != self.replica.node)));
+        }
         if self.holds_lease() || Bug::ReadWithoutQuorum.is_planted() && self.replica.is_leader() {
             return Ok(());
         }

@@ -3,6 +3,8 @@
 //! The state in memory is rebuilt at start from the newest fsynced snapshot and the log behind it
 //! (openraft does the replay), so `applied_state` never claims more than what is durable.
 
+mod healing;
+
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,6 +13,7 @@ use std::time::{Duration, Instant};
 use bravo_common::telemetry::events::{BatchApplied, SnapshotMade, SnapshotPutOff};
 use bravo_model::{Observed, Reply, apply_observed, rules};
 use bravo_storage::blob::Space;
+use bravo_storage::damaged::Mark;
 use bravo_storage::snapshot::{Base, SnapshotFile, SnapshotName, SnapshotWriter};
 use bravo_storage::state::{EngineError, Frozen, Moment};
 use futures_util::{Stream, StreamExt};
@@ -18,6 +21,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::OwnedMutexGuard;
 
 use super::replica::{Replica, Tracer};
 use crate::raft_types::alias::{LogId, Snapshot, SnapshotMeta, StoredMembership};
@@ -37,6 +41,7 @@ pub struct Machine {
     membership: StoredMembership,
     newest: Newest,
     put_off: PutOff,
+    healing: healing::Healing,
 }
 
 /// When the disk had no room for a snapshot.
@@ -55,6 +60,8 @@ pub struct SnapshotBuilder {
     snapshots: PathBuf,
     newest: Newest,
     put_off: PutOff,
+    /// Keeps a repair waiting until this snapshot is written.
+    turn: Option<OwnedMutexGuard<()>>,
 }
 
 /// What a snapshot file says about itself.
@@ -84,8 +91,8 @@ impl Drop for Whole<'_> {
 impl Machine {
     /// An empty state machine; openraft fills it from the snapshot in `snapshots` and the log.
     pub fn new(replica: Arc<Replica>, snapshots: PathBuf) -> Self {
-        let (newest, put_off) = (Newest::default(), PutOff::default());
-        Self { replica, snapshots, applied: None, membership: StoredMembership::default(), newest, put_off }
+        let (newest, put_off, healing) = Default::default();
+        Self { replica, snapshots, applied: None, membership: StoredMembership::default(), newest, put_off, healing }
     }
 
     /// The newest snapshot, now and later.
@@ -125,7 +132,7 @@ impl Machine {
         let bytes = state.bytes();
         let (partition, feed) = (self.replica.partition, &self.replica.feed);
         let (outcomes, Observed { happened, traced }) =
-            apply_observed(&mut *state, partition, &entry, feed.is_wanted(), sampler);
+            apply_observed(&mut *state, partition, &entry, feed.is_wanted() && !self.healing.is_replaying, sampler);
         state.set_applied(index);
         state.give_back(bytes);
         // An unreadable row or command was treated as absent, so the result may be wrong and must not be answered.
@@ -219,6 +226,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             };
             self.applied = Some(log_id);
             self.replica.applied_index(log_id.index);
+            self.hand_out_views();
             if let Some(responder) = responder {
                 responder.send(answer);
             }
@@ -227,7 +235,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
-        if !force && self.is_snapshot_put_off() { None } else { Some(self.get_snapshot_builder().await) }
+        let turn = self.replica.health.snapshots.clone().try_lock_owned().ok();
+        if !force && (turn.is_none() || self.is_snapshot_put_off()) {
+            return None;
+        }
+        Some(SnapshotBuilder { turn, ..self.get_snapshot_builder().await })
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
@@ -240,6 +252,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             snapshots: self.snapshots.clone(),
             newest: self.newest.clone(),
             put_off: self.put_off.clone(),
+            turn: None,
         }
     }
 
@@ -268,7 +281,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        let meta = self.meta.clone();
+        let (meta, _turn) = (self.meta.clone(), self.turn.take());
         let described = write_meta(&meta)?;
         let (name, group, snapshots) = (snapshot_name(&meta), self.replica.group, self.snapshots.clone());
         let frozen = self.frozen.take().ok_or_else(|| io::Error::other("a snapshot is built twice"))?;
@@ -287,7 +300,13 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
                 *self.put_off.lock() = Some(Instant::now());
                 return Ok(Snapshot { meta: read_meta(&last.file)?, snapshot: last.file });
             }
-            (written, _) => written.map_err(io::Error::other)?,
+            (Err(error), _) => {
+                if let Some(why) = error.damage() {
+                    self.replica.set_aside(Mark::Unreadable, &why);
+                }
+                return Err(io::Error::other(error));
+            }
+            (Ok(file), _) => file,
         };
         let (bytes, took) = (file.bytes_written(), began.elapsed());
         SnapshotMade { group, index: name.index, bytes, took }.emit();
@@ -301,7 +320,7 @@ impl SnapshotBuilder {
     fn keep(&self, file: &SnapshotFile, moment: Moment) {
         let mut state = self.replica.state.write();
         let mut newest = self.newest.lock();
-        if newest.as_ref().is_none_or(|newest| newest.file.name() < file.name()) {
+        if newest.as_ref().is_none_or(|newest| newest.file.name() <= file.name()) {
             state.saved(Arc::new(file.clone()), moment);
             *newest = Some(Base { file: file.clone(), moment });
         }

@@ -6,6 +6,7 @@ mod digests;
 pub mod effects;
 pub mod failures;
 pub mod group;
+mod health;
 pub mod heartbeat;
 mod leader;
 mod lease;

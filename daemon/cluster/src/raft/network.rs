@@ -153,7 +153,14 @@ impl Network {
         Ok(answers)
     }
 
+    /// The damage of a replica that is set aside must not spread.
+    fn may_send_snapshot(&self) -> Result<(), Streaming> {
+        let refused = || StreamingError::Unreachable(Unreachable::new(&AnyError::error("this replica is set aside")));
+        if self.replica.is_set_aside() { Err(refused()) } else { Ok(()) }
+    }
+
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, Streaming> {
+        self.may_send_snapshot()?;
         let (mut send, receive) = self.peer.snapshot_stream(self.replica.group).await.map_err(|e| streaming(&e))?;
         let head = SnapshotHead { vote: vote.into(), meta: snapshot.meta.into() };
         let start = SnapshotStart { first: head, new: snapshot.snapshot.row_bytes() };
@@ -169,6 +176,7 @@ impl Network {
             if read == 0 {
                 break;
             }
+            self.may_send_snapshot()?;
             send.write_all(&chunk[..read]).await.map_err(broken)?;
         }
         let _ = send.finish();

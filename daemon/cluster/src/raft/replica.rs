@@ -12,6 +12,7 @@ use bravo_model::rules::{self, Rules};
 use bravo_model::trace::{Sampler, Traced};
 use bravo_model::{Effect, Time};
 use bravo_storage::cache::PayloadCache;
+use bravo_storage::damaged::Mark;
 use bravo_storage::state::{EngineError, StateStore};
 use tokio::sync::{Notify, watch};
 
@@ -19,6 +20,7 @@ use super::clock::StateClock;
 use super::digests::Digests;
 use super::effects::Effects;
 use super::failures::Failures;
+use super::health::Health;
 use super::leader::KnownLeader;
 use super::lease::Leadership;
 use super::maintenance::Usage;
@@ -61,6 +63,7 @@ pub struct Replica {
     pub(super) timer: Timer,
     pub(super) usage: Usage,
     pub(super) digests: Digests,
+    pub(super) health: Health,
     /// Index of the last applied entry.
     applied: watch::Sender<u64>,
     /// The rules that the replica goes by; see [`bravo_model::rules`].
@@ -105,6 +108,7 @@ impl Replica {
             timer: Timer::default(),
             usage: Usage::default(),
             digests: Digests::default(),
+            health: Health::default(),
             applied: watch::channel(0).0,
             rules: AtomicU32::new(rules::OLDEST),
             stopped: AtomicBool::new(false),
@@ -128,6 +132,10 @@ impl Replica {
 
     /// Notes why the replica cannot go on, for whoever asks why the node ended.
     pub(super) fn fail(&self, error: EngineError) -> io::Error {
+        if let EngineError::Snapshot(why) = &error {
+            // The next start then repairs the snapshot before it needs the same piece.
+            self.set_aside(Mark::Unreadable, why);
+        }
         self.fail_with(&error.to_string());
         io::Error::other(error)
     }

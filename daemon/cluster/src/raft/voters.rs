@@ -67,7 +67,7 @@ impl Group {
 
     /// At the leader: whether the node could take over without a pause.
     pub(crate) fn may_lead(&self, node: NodeId) -> bool {
-        self.is_alive(node) && self.has_caught_up(node)
+        self.is_alive(node) && self.has_caught_up(node) && !self.replica.knows_set_aside(node)
     }
 
     /// At the leader: who takes over when it goes; not the same node for all groups.

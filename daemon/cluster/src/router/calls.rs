@@ -41,7 +41,7 @@ pub enum CallError {
 
 impl CallError {
     /// What came in place of a reply.
-    fn of(node: NodeId, response: Response) -> Self {
+    pub(crate) fn of(node: NodeId, response: Response) -> Self {
         match response {
             Response::NotLeader(leader) => Self::NotLeader(leader),
             Response::Refused(refusal) => Self::Refused(refusal),

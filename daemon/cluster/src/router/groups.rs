@@ -55,7 +55,7 @@ impl Cluster {
         });
     }
 
-    fn known_group(&self, group: GroupId) -> Result<&Group, Refusal> {
+    pub(crate) fn known_group(&self, group: GroupId) -> Result<&Group, Refusal> {
         self.group(group).ok_or_else(|| no_group(group))
     }
 

@@ -8,11 +8,12 @@ use bravo_common::ids::GroupId;
 use bravo_common::tasks::Tasks;
 use bravo_storage::cache::DecodedPages;
 use bravo_storage::state::{StateOptions, StateStore};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, stream};
 use openraft::SnapshotPolicy;
 
 use super::disk::{Disk, cache_asked};
 use crate::events::Feed;
+use crate::heal::Healing;
 use crate::raft::effects::Effects;
 use crate::raft::group::{Group, GroupOptions};
 use crate::raft::heartbeat::Timing;
@@ -33,6 +34,7 @@ pub(super) async fn start(
     disk: &Disk,
     transport: &Arc<Transport>,
     (effects, feed): (Effects, &Arc<Feed>),
+    healing: &Healing,
     tasks: &Tasks,
 ) -> anyhow::Result<Vec<Group>> {
     let raft = Arc::new(raft_config(config)?);
@@ -49,6 +51,7 @@ pub(super) async fn start(
         let state = StateStore::new(disk.calls.watch(disk.engines.engine(id)?), options);
         let (cache, space) = (disk.cache.clone(), disk.space.clone());
         let replica = Replica::new(id, config.node.id, state, cache, effects.clone(), feed.clone(), space);
+        replica.keep_marks_in(healing.damaged.clone());
         let network = NetworkFactory::new(transport.clone(), replica.clone());
         let options = GroupOptions {
             raft: raft.clone(),
@@ -58,7 +61,22 @@ pub(super) async fn start(
         };
         Group::start(replica, disk.log.group(id), network, options, tasks).await
     };
-    stream::iter((0..=GroupId::from(partitions)).map(start)).buffered(RECOVERING_MAX).try_collect().await
+    let try_start = async |id| if healing.is_suspect(id) { None } else { Some(start(id).await) };
+    let tries = stream::iter((0..=GroupId::from(partitions)).map(try_start));
+    let tried: Vec<_> = tries.buffered(RECOVERING_MAX).collect().await;
+    // They know the members, from whom the others can be repaired.
+    let running: Vec<Group> = tried.iter().flatten().flatten().cloned().collect();
+    let mut groups = Vec::with_capacity(tried.len());
+    for (id, tried) in (0..).zip(tried) {
+        groups.push(match tried {
+            Some(Ok(group)) => group,
+            failed => {
+                healing.repair_before_start(id, failed.and_then(Result::err), &running).await?;
+                start(id).await?
+            }
+        });
+    }
+    Ok(groups)
 }
 
 fn proposer_options(config: &Config) -> ProposerOptions {

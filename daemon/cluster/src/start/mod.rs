@@ -24,6 +24,7 @@ pub use certificates::peer_tls;
 pub use disk::cache_asked;
 
 use crate::events::Feed;
+use crate::heal::Healing;
 use crate::members::Member;
 use crate::raft::effects::Effects;
 use crate::raft::group::Group;
@@ -50,6 +51,7 @@ pub struct ClusterNode {
     pub feed: Arc<Feed>,
     arrival: Arrival,
     disk: Disk,
+    healing: Arc<Healing>,
     /// Why the cluster does not take it in.
     refused: Arc<OnceLock<String>>,
 }
@@ -69,12 +71,13 @@ impl ClusterNode {
         let (asked, effects) = Effects::new();
         let partitions = u16::try_from(identity.partitions)?;
         let feed = Arc::new(Feed::new(partitions));
-        let groups = groups::start(config, partitions, &disk, transport, (asked, &feed), tasks).await?;
+        let healing = Healing::new(config, data, (&disk.log, &disk.space), transport, founders(config));
+        let groups = groups::start(config, partitions, &disk, transport, (asked, &feed), &healing, tasks).await?;
         feed.listen();
         let name = config.cluster.name.clone();
         let cluster = Cluster::new(id, name, groups, transport.clone(), founders(config), tasks.clone());
         let upgrade = Upgrade::new(&cluster, data.path().to_owned(), identity.clone())?;
-        Ok((Self { cluster, upgrade, feed, arrival, disk, refused: Arc::default() }, effects))
+        Ok((Self { cluster, upgrade, feed, arrival, disk, healing, refused: Arc::default() }, effects))
     }
 
     /// Begins to answer peers. Every service that answers calls must have registered before.
@@ -124,6 +127,7 @@ impl ClusterNode {
         tasks.spawn_essential("following members", membership::follow_members(cluster.clone()));
         let freed = free_log::run(cluster.clone(), self.disk.log.clone(), groups::log_bytes_max(config));
         tasks.spawn_essential("freeing the log", freed);
+        self.healing.start(cluster);
     }
 
     /// Hands over what this node leads.

@@ -14,6 +14,7 @@ impl Request {
     pub(super) fn is_of_chunk(&self) -> bool {
         match self {
             Self::PutChunk(_) | Self::GetChunk(_) | Self::PutColdChunk(_) | Self::GetColdChunk(_) => true,
+            Self::ReadRepair(_) => true,
             Self::Relay(relay) => relay.request.is_of_chunk(),
             _ => false,
         }

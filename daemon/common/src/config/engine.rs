@@ -53,5 +53,12 @@ section! {
         cache_memory_bytes: u64 = 100 * MIB, int(MIB, 256 * GIB);
         /// Bytes of disk for single payloads and results that this memory had no room for; 0 for none.
         cache_disk_bytes: u64 = GIB, int(0, 16_384 * GIB);
+        /// Milliseconds between two rounds in which this node checks its snapshots and its log, and compares the replicas
+        /// of the groups that it leads; 0 for none. The first round begins within a minute of the start.
+        scrub_interval_ms: u64 = 3_600_000, int(0, 30 * 86_400_000);
+        /// Bytes that such a round reads in a second.
+        scrub_bytes_per_second: u64 = 2 * MIB, int(64 * KIB, GIB);
+        /// Bytes of damaged files that are kept in `damaged/`. The oldest go first, and the newest finding always stays.
+        damaged_bytes_max: u64 = GIB, int(0, 16_384 * GIB);
     }
 }

@@ -47,6 +47,8 @@ const KNOWN: &[(&str, &[Values])] = &[
     (metric::CHUNKS_SPREAD, &[("kept", &["shards", "whole", "fallback"])]),
     (metric::SHARDS_MENDED, &[("how", &["copied", "made"])]),
     (metric::CHUNKS_SCRUBBED, &[("found", &["sound", "damaged"])]),
+    (metric::SCRUBS, &[("of", &["log", "snapshot", "replicas"])]),
+    (metric::DAMAGE_FOUND, &[("kind", &["log", "unreadable", "differs", "no_majority"])]),
     (metric::CHUNKS_SWEPT, &[("tier", &["hot", "cold"])]),
     (metric::COLD_MOVES, &[("class", &["cold", "archive"])]),
     (metric::COLD_MOVED_BYTES, &[("class", &["cold", "archive"])]),

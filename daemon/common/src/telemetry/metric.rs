@@ -175,6 +175,14 @@ metrics! {
     LOG_RECORDS = "bravo_log_records_total", Counter, "records", [];
     /// Segments that the shared log holds on disk.
     LOG_SEGMENTS = "bravo_log_segments", Gauge, "segments", [];
+    /// Checks that this node finished without a finding: of its `log`, of one group's `snapshot`, or of the `replicas` of a
+    /// group that it leads.
+    SCRUBS = "bravo_scrubs_total", Counter, "checks", ["of"];
+    /// Damage that this node found: in its `log`; a replica that is `unreadable` in part, or `differs` from the majority;
+    /// or, as their leader, replicas that differ with `no_majority`.
+    DAMAGE_FOUND = "bravo_damage_found_total", Counter, "findings", ["kind"];
+    /// Those findings that are not repaired yet.
+    DAMAGE_UNREPAIRED = "bravo_damage_unrepaired", Gauge, "findings", ["kind"];
     /// Bytes that are free on the disk of the data folder.
     DISK_FREE_BYTES = "bravo_disk_free_bytes", Gauge, "bytes", [];
     /// Bytes that are to stay free there: while fewer are on most nodes, nothing new is taken

@@ -77,6 +77,9 @@ pub(super) fn silent(app: &App, group: &Group) -> Option<&'static str> {
 fn judge(app: &App, group: &Group) -> Option<Waiting> {
     let name = if group.replica.group == META_GROUP { "meta".into() } else { group.replica.partition.to_string() };
     let because = |reason| Some(Waiting { group: name, reason });
+    if group.replica.is_set_aside() && !group.replica.is_leader() {
+        return because("it is damaged, and not repaired yet");
+    }
     if let Some(reason) = silent(app, group) {
         return because(reason);
     }

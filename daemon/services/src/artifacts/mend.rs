@@ -198,7 +198,8 @@ fn places_of(artifacts: &Artifacts, hash: &Hash) -> u64 {
     let count = |group: &Group| {
         let rows = group.replica.state.read();
         let shards = view::shard_refs(&*rows, hash);
-        if view::is_whole(&*rows, hash) || rows.health().is_err() { u64::MAX } else { shards }
+        let is_in_doubt = rows.health().is_err() || group.replica.is_set_aside();
+        if view::is_whole(&*rows, hash) || is_in_doubt { u64::MAX } else { shards }
     };
     artifacts.cluster.groups().iter().map(count).fold(0, u64::saturating_add)
 }

@@ -121,6 +121,9 @@ impl Backups {
         let index = self.applied_at_leader(group).await?;
         let late = |_| Refusal::retry_after(Code::NoLeader, "this node lags behind the others", 1_000);
         tokio::time::timeout(CATCH_UP, group.replica.wait_applied(index)).await.map_err(late)?;
+        if group.replica.is_set_aside() && !group.replica.is_leader() {
+            return Err(Refusal::retry_after(Code::NoLeader, "this node is being repaired; ask another one", 1_000));
+        }
         Ok(group.replica.state.write().freeze())
     }
 }

@@ -47,6 +47,19 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left
           runbook_url: docs/monitoring.md#bravodisknearlyfull
+      - alert: BravoDamageFound
+        expr: increase(bravo_damage_found_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} found damage ({{ $labels.kind }})
+          runbook_url: docs/monitoring.md#bravodamagefound
+      - alert: BravoDamageStays
+        expr: bravo_damage_unrepaired > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: Damage at {{ $labels.instance }} is not repaired ({{ $labels.kind }})
+          runbook_url: docs/monitoring.md#bravodamagestays
       - alert: BravoJobsWait
         expr: max by (job, queue) (bravo_queue_oldest_ready_seconds) > 300
         for: 5m
