@@ -35,6 +35,7 @@ pub mod id;
 mod idempotency;
 pub mod invariant;
 pub mod job;
+mod job_row;
 pub mod key;
 pub mod lifecycle;
 pub mod limits;

@@ -30,7 +30,8 @@ fn mentions(metadata: &[u8], quoted: &str) -> bool {
 }
 
 fn attributes(metadata: &[u8]) -> Members<'_> {
-    if !mentions(metadata, "\"attributes\"") {
+    // One letter is found much faster than a word, and a trace's context has no `u`.
+    if !metadata.contains(&b'u') || !mentions(metadata, "\"attributes\"") {
         return Members::new();
     }
     members(metadata).get("attributes").map(|object| members(object.get().as_bytes())).unwrap_or_default()

@@ -13,6 +13,7 @@ use crate::command::QueueDefinition;
 use crate::happened::Happened;
 use crate::id::Name;
 use crate::job::{Job, JobState};
+use crate::job_row;
 use crate::limits;
 use crate::quota::Usage;
 use crate::reply::{Effect, FailedLease, LeasesEnded};
@@ -221,7 +222,10 @@ impl<'a> State<'a> {
     }
 
     pub(crate) fn job(&self, seq: u64) -> Option<Job> {
-        row::job(self.rows(), seq)
+        let key = table::by_seq(tag::JOB, seq);
+        let value = self.rows().get(&key)?;
+        // The general way reports a row that cannot be read.
+        job_row::decode(&value).or_else(|| row::parse(self.rows(), &key, &value))
     }
 
     /// The number of a queue that is known here.
