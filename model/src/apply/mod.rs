@@ -49,7 +49,7 @@ use crate::reply::{Effect, ItemResult, Outcome, Reply};
 use crate::rules::{self, Rules};
 use crate::state::State;
 use crate::table;
-use crate::trace::{Sampler, Traced, Tracing};
+use crate::trace::{Traced, Tracing};
 use crate::txn::Txn;
 
 /// Applies an entry to the tables of `partition` (`u16::MAX` for the meta group): the only way that
@@ -72,7 +72,7 @@ pub fn apply_watched(txn: &mut impl Txn, partition: u16, entry: &Entry) -> (Vec<
 pub struct Observed {
     /// Its events, if somebody watches.
     pub happened: Option<Vec<Happened>>,
-    /// The spans that it ended, if there is a sampler.
+    /// The spans that it ended, if it was traced.
     pub traced: Option<Traced>,
 }
 
@@ -82,11 +82,11 @@ pub fn apply_observed(
     partition: u16,
     entry: &Entry,
     is_watched: bool,
-    sampler: Option<Sampler>,
+    tracing: Option<Tracing>,
 ) -> (Vec<Outcome>, Observed) {
     let mut state = State::open(txn, partition, entry.at);
     state.happened = is_watched.then(Vec::new);
-    state.tracing = sampler.map(|sampler| Tracing { sampler, traced: Traced::default() });
+    state.tracing = tracing;
     let outcomes = entry.commands.iter().map(|bytes| state.apply(bytes)).collect();
     let traced = state.tracing.take().map(|tracing| tracing.traced);
     let observed = Observed { happened: state.happened.take(), traced };

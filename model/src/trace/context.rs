@@ -33,15 +33,21 @@ pub struct Context {
 impl Context {
     /// Reads the two headers; none if the first is not sound.
     pub fn parse(traceparent: &str, tracestate: Option<&str>) -> Option<Self> {
-        let (known, later) = traceparent.as_bytes().split_at_checked(PARENT_BYTES)?;
-        let version = hex(&known[..2])?;
+        Self::parse_bytes(traceparent.as_bytes(), tracestate)
+    }
+
+    fn parse_bytes(traceparent: &[u8], tracestate: Option<&str>) -> Option<Self> {
+        let (known, later) = traceparent.split_first_chunk::<PARENT_BYTES>()?;
+        let [version, flags, ..] =
+            hex([known[0], known[1], known[53], known[54], b'0', b'0', b'0', b'0'])?.to_be_bytes();
         // Later versions may have more fields.
         let is_whole = later.first().is_none_or(|next| version > 0 && *next == b'-');
         if version == 0xff || !is_whole || [2, 35, 52].iter().any(|at| known[*at] != b'-') {
             return None;
         }
-        let trace = u128::from(hex(&known[3..19])?) << 64 | u128::from(hex(&known[19..35])?);
-        let (span, flags) = (hex(&known[36..52])?, hex(&known[53..])? as u8);
+        let eight = |at: usize| hex(*known[at..].first_chunk()?);
+        let sixteen = |at: usize| Some(u64::from(eight(at)?) << 32 | u64::from(eight(at + 8)?));
+        let (trace, span) = (u128::from(sixteen(3)?) << 64 | u128::from(sixteen(19)?), sixteen(36)?);
         let is_decent = |state: &&str| {
             (1..=STATE_BYTES_MAX).contains(&state.len()) && state.bytes().all(|byte| matches!(byte, b' '..=b'~'))
         };
@@ -55,7 +61,7 @@ impl Context {
         if let Some(alone) = metadata.strip_prefix(br#"{"traceparent":""#).and_then(|rest| rest.strip_suffix(br#""}"#))
             && alone.len() == PARENT_BYTES
         {
-            return Self::parse(str::from_utf8(alone).ok()?, None);
+            return Self::parse_bytes(alone, None);
         }
         let Members { parent, state } = Members::of(metadata)?;
         let text = |raw: &RawValue| serde_json::from_str::<String>(raw.get()).ok();
@@ -81,15 +87,18 @@ impl Context {
     }
 }
 
-/// Up to 16 digits in lower case.
-fn hex(digits: &[u8]) -> Option<u64> {
-    // Without a branch for each digit, which random ids would make the processor guess wrong.
-    let (mut number, mut is_sound) = (0, true);
-    for digit in digits {
-        is_sound &= digit.is_ascii_digit() | matches!(digit, b'a'..=b'f');
-        number = number << 4 | u64::from((digit & 0xf) + 9 * (digit >> 6));
-    }
-    is_sound.then_some(number)
+/// Eight digits in lower case, all at once: each is a byte of one integer.
+#[inline]
+fn hex(digits: [u8; 8]) -> Option<u32> {
+    const EACH: u64 = u64::from_be_bytes([1; 8]);
+    let digits = u64::from_be_bytes(digits);
+    let values = (digits & (EACH * 0xf)) + 9 * (digits >> 6 & EACH);
+    // Sound digits are those that their values would be written as.
+    let letters = (values + EACH * 6) >> 4 & EACH;
+    let written = values + EACH * u64::from(b'0') + letters * u64::from(b'a' - b'0' - 10);
+    let pairs = (values | values >> 4) & 0x00ff_00ff_00ff_00ff;
+    let fours = (pairs | pairs >> 8) & 0x0000_ffff_0000_ffff;
+    (written == digits && values & (EACH * 0xf0) == 0).then_some((fours | fours >> 16) as u32)
 }
 
 /// The two members of a JSON object. Of several with one name the last counts.

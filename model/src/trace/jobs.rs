@@ -1,7 +1,5 @@
 //! The spans of a job: each wait and each lease when it ends, and the enqueue when the first lease begins.
 
-use std::sync::Arc;
-
 use super::sampler::{Ids, Role, mix};
 use super::{OfJob, Span, Step, Under, What};
 use crate::job::{Job, JobState, Place, cut};
@@ -17,7 +15,7 @@ struct Sampled {
     /// Where its enqueue is.
     under: Under,
     ids: Ids,
-    job: Arc<OfJob>,
+    job: OfJob,
     now: Time,
 }
 
@@ -77,7 +75,7 @@ impl State<'_> {
         }
     }
 
-    fn sample(&self, job: &Job) -> Option<Sampled> {
+    fn sample(&mut self, job: &Job) -> Option<Sampled> {
         let sampler = self.tracing.as_ref().filter(|_| !webhook::is_queue(&job.queue))?.sampler;
         let ids = sampler.ids(Role::Job, self.partition, job.seq);
         let under = match job.workflow.as_ref().and_then(|id| id.as_str().parse::<WorkflowId>().ok()) {
@@ -85,7 +83,7 @@ impl State<'_> {
             None => sampler.place(&job.metadata, ids)?,
         };
         let id = JobId { partition: self.partition, seq: job.seq };
-        let job = Arc::new(OfJob { id, queue: job.queue.clone(), project: job.project.clone() });
+        let job = OfJob { id, names: self.tracing.as_mut()?.names_of(job) };
         Some(Sampled { under, ids, job, now: self.now() })
     }
 

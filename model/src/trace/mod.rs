@@ -22,7 +22,7 @@ pub use context::Context;
 pub use sampler::Sampler;
 
 use crate::workflow::{Status, WorkflowId};
-use crate::{JobId, Name, Time};
+use crate::{Job, JobId, Name, Time};
 
 /// What an entry ended.
 #[derive(Debug, Default)]
@@ -74,7 +74,7 @@ impl Under {
 #[derive(Clone, Debug)]
 pub enum What {
     /// A part of a job's life.
-    Job(Arc<OfJob>, Step),
+    Job(OfJob, Step),
     /// A workflow from its start, or from a retry, to its end.
     Workflow(Box<OfWorkflow>),
     /// A task that waited for a time, a signal or a person.
@@ -89,10 +89,17 @@ pub enum What {
 }
 
 /// What all spans of a job say.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct OfJob {
     /// Its id.
     pub id: JobId,
+    /// Where it is and whose, which it shares with the jobs before it in the entry.
+    pub names: Arc<Names>,
+}
+
+/// The names of a job.
+#[derive(Debug)]
+pub struct Names {
     /// Its queue.
     pub queue: Name,
     /// Its project.
@@ -144,7 +151,22 @@ pub struct OfWorkflow {
 }
 
 /// The notes of an entry that is being applied.
-pub(crate) struct Tracing {
-    pub(crate) sampler: Sampler,
+pub struct Tracing {
+    sampler: Sampler,
     pub(crate) traced: Traced,
+    /// Those of the job that was sampled last.
+    names: Option<Arc<Names>>,
+}
+
+impl Tracing {
+    /// Adds to `traced`, which may be an emptied one whose memory is used again.
+    pub fn new(sampler: Sampler, traced: Traced) -> Self {
+        Self { sampler, traced, names: None }
+    }
+
+    fn names_of(&mut self, job: &Job) -> Arc<Names> {
+        self.names.take_if(|last| last.queue != job.queue || last.project != job.project);
+        let new = || Arc::new(Names { queue: job.queue.clone(), project: job.project.clone() });
+        self.names.get_or_insert_with(new).clone()
+    }
 }

@@ -125,14 +125,14 @@ impl Machine {
         let entry = batch.decode().ok_or_else(unknown).map_err(|error| self.replica.fail(error))?;
         let started = Instant::now();
         let tracer = self.replica.tracer();
-        let sampler = tracer.map(Tracer::sampler);
+        let tracing = tracer.map(Tracer::begin);
         let mut state = self.replica.state.write();
         // Dropped before the lock, so that after a panic nobody reads a half-applied entry.
         let _whole = Whole(&self.replica);
         let bytes = state.bytes();
         let (partition, feed) = (self.replica.partition, &self.replica.feed);
         let (outcomes, Observed { happened, traced }) =
-            apply_observed(&mut *state, partition, &entry, feed.is_wanted() && !self.healing.is_replaying, sampler);
+            apply_observed(&mut *state, partition, &entry, feed.is_wanted() && !self.healing.is_replaying, tracing);
         state.set_applied(index);
         state.give_back(bytes);
         // An unreadable row or command was treated as absent, so the result may be wrong and must not be answered.

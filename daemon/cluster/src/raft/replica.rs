@@ -9,7 +9,7 @@ use bravo_common::ids::{GroupId, NodeId, group_name, group_partition};
 use bravo_common::telemetry::events::{WebhookDelivered, WorkflowEnded};
 use bravo_common::time::wall_clock;
 use bravo_model::rules::{self, Rules};
-use bravo_model::trace::{Sampler, Traced};
+use bravo_model::trace::{Traced, Tracing};
 use bravo_model::{Effect, Time};
 use bravo_storage::cache::PayloadCache;
 use bravo_storage::damaged::Mark;
@@ -32,8 +32,8 @@ use crate::raft::state::State;
 
 /// Takes the spans of the entries that this node applies as leader. Applying waits for both calls.
 pub trait Tracer: Send + Sync {
-    /// Which work is traced.
-    fn sampler(&self) -> Sampler;
+    /// An entry is about to be applied: which work is traced, and where that is noted.
+    fn begin(&self) -> Tracing;
     /// An entry of the partition was applied.
     fn take(&self, partition: u16, traced: Traced);
 }

@@ -3,7 +3,8 @@
 use std::io::Write;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::buf::Chain;
+use bytes::{Buf, Bytes};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST, RETRY_AFTER, TE, USER_AGENT};
@@ -30,6 +31,8 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 const FRAME_BYTES: usize = 5;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
+/// What stands before a message, and the message, which is not copied for that.
+type Framed = Chain<Bytes, Bytes>;
 
 /// Why not all of a request was taken.
 pub(super) enum Failed {
@@ -58,8 +61,8 @@ struct Open {
 }
 
 enum Requests {
-    Http(http1::SendRequest<Full<Bytes>>),
-    Grpc(http2::SendRequest<Full<Bytes>>),
+    Http(http1::SendRequest<Full<Framed>>),
+    Grpc(http2::SendRequest<Full<Framed>>),
 }
 
 /// Runs the tasks of a connection until it is given up: a receiver that hangs would keep them, and what they were to send.
@@ -79,7 +82,7 @@ impl Connection {
     }
 
     /// A message as it is sent.
-    pub(super) async fn body(&self, mut message: Bytes) -> Bytes {
+    pub(super) async fn body(&self, mut message: Bytes) -> Framed {
         if self.target.is_gzip {
             // This takes milliseconds, for which heartbeats must not wait.
             let packed = tokio::task::spawn_blocking(move || {
@@ -89,13 +92,15 @@ impl Connection {
             message = packed.await.ok().and_then(Result::ok).unwrap_or_default().into();
         }
         if !self.target.is_grpc {
-            return message;
+            return Bytes::new().chain(message);
         }
-        [&[u8::from(self.target.is_gzip)][..], &(message.len() as u32).to_be_bytes(), &message].concat().into()
+        Bytes::from([&[u8::from(self.target.is_gzip)][..], &(message.len() as u32).to_be_bytes()].concat())
+            .chain(message)
     }
 
     /// One try.
-    pub(super) async fn send(&mut self, body: Bytes) -> Result<(), Failed> {
+    pub(super) async fn send(&mut self, body: &Framed) -> Result<(), Failed> {
+        let body = body.first_ref().clone().chain(body.last_ref().clone());
         let detail = match tokio::time::timeout(self.target.timeout, self.exchange(body)).await {
             Ok(Ok(answer)) => return judge(&answer, self.target.is_grpc),
             Ok(Err(error)) => error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}")),
@@ -105,7 +110,7 @@ impl Connection {
     }
 
     /// The answer, with its trailers among its headers. A connection is kept only after a whole one.
-    async fn exchange(&mut self, body: Bytes) -> Result<Response<Bytes>, Error> {
+    async fn exchange(&mut self, body: Framed) -> Result<Response<Bytes>, Error> {
         let mut open = match self.open.take().filter(Open::is_open) {
             Some(open) => open,
             None => self.connect().await?,
@@ -128,7 +133,7 @@ impl Connection {
         Open::over(TlsConnector::from(tls.clone()).connect(name, stream).await?, *is_grpc).await
     }
 
-    fn request(&self, body: Bytes) -> http::Result<Request<Full<Bytes>>> {
+    fn request(&self, body: Framed) -> http::Result<Request<Full<Framed>>> {
         let Target { authority, path, tls, is_grpc, is_gzip, timeout, headers, .. } = &self.target;
         let (request, encoding) = if *is_grpc {
             let scheme = if tls.is_some() { "https" } else { "http" };
@@ -170,7 +175,7 @@ impl Open {
         }
     }
 
-    async fn send(&mut self, request: Request<Full<Bytes>>) -> hyper::Result<Response<Incoming>> {
+    async fn send(&mut self, request: Request<Full<Framed>>) -> hyper::Result<Response<Incoming>> {
         match &mut self.requests {
             Requests::Http(sender) => {
                 sender.ready().await?;

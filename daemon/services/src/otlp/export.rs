@@ -1,5 +1,6 @@
 //! The export of one process, from its start to its end.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,10 +11,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::queue::Queue;
+use super::requests::Requests;
 use super::resource::Origin;
 use super::sender::Sender;
 use super::settings::Settings;
-use super::spans::Spans;
 use super::target::Signal;
 use super::traces::Traces;
 use super::{logs, metrics};
@@ -26,7 +27,7 @@ const CLOSING: Duration = Duration::from_secs(3);
 #[derive(Clone, Default)]
 pub struct Export {
     settings: Arc<Settings>,
-    lines: Option<Arc<Queue<Line>>>,
+    lines: Option<Arc<Queue<VecDeque<Line>>>>,
     /// Those who empty queues. They outlive the nodes, whose last spans and lines they send.
     senders: TaskTracker,
     closing: CancellationToken,
@@ -36,7 +37,8 @@ impl Export {
     /// Reads the variables. If logs are to be sent, lines are kept from now on, so that the first ones are not missed.
     pub fn new(variables: impl IntoIterator<Item = (String, String)>) -> Self {
         let settings = Arc::new(Settings::read(variables));
-        let lines = settings.logs.as_ref().map(|(_, batches)| Arc::new(Queue::new(Signal::Logs, *batches)));
+        let lines =
+            settings.logs.as_ref().map(|(_, batches)| Arc::new(Queue::new(Signal::Logs, *batches, VecDeque::new())));
         if let Some(lines) = lines.clone() {
             copies::hand_to(move |line| lines.add([line].into_iter()));
         }
@@ -69,11 +71,10 @@ impl Export {
     /// Sends the spans of the partitions that a node leads.
     pub fn trace(&self, services: &Services) {
         let Some((target, batches)) = &self.settings.traces else { return };
-        let queue = Arc::new(Queue::new(Signal::Traces, *batches));
+        let requests = Requests::new(&self.origin(&services.cluster), batches.batch_max);
+        let queue = Arc::new(Queue::new(Signal::Traces, *batches, requests));
         Traces::start(services, self.settings.sampling, queue.clone());
-        let mut spans = Spans::new(&self.origin(&services.cluster));
-        let encode = move |batch: Vec<_>| spans.requests(&batch);
-        self.senders.spawn(Sender::new(target.clone()).drain(queue, encode, self.closing.clone()));
+        self.senders.spawn(Sender::new(target.clone()).drain(queue, |request| vec![request], self.closing.clone()));
     }
 
     /// Sends a node's metrics, which `read` gives as `/metrics` does.

@@ -51,7 +51,7 @@ impl Holds {
         for span in &mut traced.spans {
             let What::Job(job, Step::Wait(why)) = &mut span.what else { continue };
             let has_had_turn = !turns.is_empty() && turns.remove(&job.id);
-            let holds = queues.get(&partition).and_then(|queues| queues.get(&job.queue)).into_iter().flatten();
+            let holds = queues.get(&partition).and_then(|queues| queues.get(&job.names.queue)).into_iter().flatten();
             let lasted = |hold: &Hold| Some((hold.until.checked_sub(hold.from.max(span.from))?, hold.why));
             let longest = || holds.filter_map(lasted).max().map(|(_, why)| why);
             *why = why.or(has_had_turn.then_some("behind_order_key")).or_else(longest);

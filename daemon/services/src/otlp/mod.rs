@@ -1,7 +1,7 @@
 //! Sends traces, metrics and logs to a receiver of OpenTelemetry, as the variables `OTEL_*` say.
 //!
 //! ```text
-//!   entries that this node applies as leader ─► traces ─► queue ─► spans ──┐
+//!   entries that this node applies as leader ─► traces ─► spans ─► queue ──┐
 //!   log lines ────────────────────────────────► logs ───► queue ───────────┼─► sender ─► connection: gRPC or HTTP
 //!   what `/metrics` says, once an interval ───► metrics ───────────────────┘   (tries, counts)
 //! ```
@@ -22,6 +22,8 @@ mod logs;
 mod metrics;
 #[cfg(feature = "otlp")]
 mod queue;
+#[cfg(feature = "otlp")]
+mod requests;
 #[cfg(feature = "otlp")]
 mod resource;
 #[cfg(feature = "otlp")]

@@ -18,26 +18,52 @@ pub(super) struct Batches {
     pub(super) delay: Duration,
 }
 
+/// How a queue keeps its items.
+pub(super) trait Waiting {
+    /// Some of them, on their way out.
+    type Batch;
+
+    fn count(&self) -> usize;
+
+    /// The oldest, at most so many; none if nothing waits.
+    fn take(&mut self, max: usize) -> Option<Self::Batch>;
+}
+
+impl<T> Waiting for VecDeque<T> {
+    type Batch = Vec<T>;
+
+    fn count(&self) -> usize {
+        self.len()
+    }
+
+    fn take(&mut self, max: usize) -> Option<Vec<T>> {
+        (!self.is_empty()).then(|| self.drain(..max.min(self.len())).collect())
+    }
+}
+
 /// A bounded queue that many fill and one empties.
-pub(super) struct Queue<T> {
+pub(super) struct Queue<W> {
     signal: Signal,
     batches: Batches,
-    items: Mutex<VecDeque<T>>,
+    items: Mutex<W>,
     has_batch: Notify,
 }
 
-impl<T> Queue<T> {
-    pub(super) fn new(signal: Signal, batches: Batches) -> Self {
-        Self { signal, batches, items: Mutex::default(), has_batch: Notify::new() }
+impl<W: Waiting> Queue<W> {
+    pub(super) fn new(signal: Signal, batches: Batches, empty: W) -> Self {
+        Self { signal, batches, items: Mutex::new(empty), has_batch: Notify::new() }
     }
 
     /// Takes as many as there is room for, and counts the others.
-    pub(super) fn add(&self, new: impl ExactSizeIterator<Item = T>) {
+    pub(super) fn add<T>(&self, new: impl ExactSizeIterator<Item = T>)
+    where
+        W: Extend<T>,
+    {
         let mut items = self.items.lock();
-        let (before, room) = (items.len(), self.batches.waiting_max.saturating_sub(items.len()));
+        let (before, room) = (items.count(), self.batches.waiting_max.saturating_sub(items.count()));
         let lost = new.len().saturating_sub(room);
         items.extend(new.take(room));
-        let has_filled = before < self.batches.batch_max && items.len() >= self.batches.batch_max;
+        let has_filled = before < self.batches.batch_max && items.count() >= self.batches.batch_max;
         drop(items);
         if has_filled {
             self.has_batch.notify_one();
@@ -50,7 +76,7 @@ impl<T> Queue<T> {
     /// Ready when a batch is full, or has waited long enough.
     pub(super) async fn due(&self) {
         let full = async {
-            while self.items.lock().len() < self.batches.batch_max {
+            while self.items.lock().count() < self.batches.batch_max {
                 self.has_batch.notified().await;
             }
         };
@@ -58,9 +84,7 @@ impl<T> Queue<T> {
     }
 
     /// The oldest items.
-    pub(super) fn take(&self) -> Vec<T> {
-        let mut items = self.items.lock();
-        let count = items.len().min(self.batches.batch_max);
-        items.drain(..count).collect()
+    pub(super) fn take(&self) -> Option<W::Batch> {
+        self.items.lock().take(self.batches.batch_max)
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
 use super::connection::{Connection, Failed};
-use super::queue::Queue;
+use super::queue::{Queue, Waiting};
 use super::target::Target;
 
 /// For how long a request is tried again. Meanwhile the queue takes what comes.
@@ -39,19 +39,19 @@ impl Sender {
     }
 
     /// Empties a queue until the process is closing and nothing is left.
-    pub(super) async fn drain<T>(
+    pub(super) async fn drain<W: Waiting>(
         mut self,
-        queue: Arc<Queue<T>>,
-        mut encode: impl FnMut(Vec<T>) -> Vec<Request>,
+        queue: Arc<Queue<W>>,
+        mut encode: impl FnMut(W::Batch) -> Vec<Request>,
         closing: CancellationToken,
     ) {
         loop {
             let is_closing = closing.run_until_cancelled(queue.due()).await.is_none();
             let batch = queue.take();
-            if batch.is_empty() && is_closing {
+            if batch.is_none() && is_closing {
                 return;
             }
-            for request in encode(batch) {
+            for request in batch.map(&mut encode).unwrap_or_default() {
                 self.send(request, PATIENCE, &closing).await;
             }
         }
@@ -62,7 +62,7 @@ impl Sender {
         let (until, mut pause) = (Instant::now() + patience, FIRST_PAUSE);
         let body = self.connection.body(request.bytes).await;
         let (lost, reason) = loop {
-            let sent = self.connection.send(body.clone()).await;
+            let sent = self.connection.send(&body).await;
             self.tell(sent.as_ref().err().map(Failed::detail));
             match sent {
                 Ok(()) => break (0, "rejected"),

@@ -3,14 +3,12 @@
 use std::fmt::Write;
 
 use bravo_model::trace::{OfJob, OfWorkflow, Span, Step, What};
+use bravo_model::{JobId, Name};
 use opentelemetry_proto::tonic::trace::v1::SpanFlags;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
-use prost::Message;
 
-use super::resource::Origin;
-use super::sender::{REQUEST_BYTES_MAX, Request};
-use super::wire::{Wire, sized};
+use super::wire::Wire;
 
 /// The numbers of a span's fields.
 mod field {
@@ -28,56 +26,19 @@ mod field {
 
 const SAMPLED: u32 = 1;
 
-/// Makes the requests of one node. Its buffers are used again and again.
+/// Writes spans, and remembers the parts that the next ones are likely to have too.
+#[derive(Default)]
 pub(super) struct Spans {
-    resource: Vec<u8>,
-    scope: Vec<u8>,
-    /// The spans of the present request.
-    all: Wire,
-    /// The present span.
-    one: Wire,
-    /// The attributes that all spans of a job have, for the job that was met last.
-    of_job: (Option<bravo_model::JobId>, Wire),
-    text: String,
+    /// For each operation, the fields that follow from it and the queue that it was met with last.
+    of_queue: [(Option<Name>, Wire); 5],
+    /// The job that was met last, and its id as text.
+    of_job: (Option<JobId>, String),
 }
 
 impl Spans {
-    pub(super) fn new(origin: &Origin) -> Self {
-        let (resource, scope) = (origin.resource.encode_to_vec(), origin.scope.encode_to_vec());
-        let (all, one, of_job, text) = Default::default();
-        Self { resource, scope, all, one, of_job, text }
-    }
-
-    /// The requests that carry these spans.
-    pub(super) fn requests(&mut self, spans: &[Span]) -> Vec<Request> {
-        let (mut requests, mut count) = (Vec::new(), 0);
-        for (place, span) in spans.iter().enumerate() {
-            self.span(span);
-            self.all.bytes(2, &self.one.0);
-            count += 1;
-            if self.all.0.len() >= REQUEST_BYTES_MAX || place + 1 == spans.len() {
-                requests.push(self.request(std::mem::take(&mut count)));
-            }
-        }
-        requests
-    }
-
-    /// One `ResourceSpans` with one `ScopeSpans`, around the spans so far.
-    fn request(&mut self, count: usize) -> Request {
-        let of_scope = sized(self.scope.len()) + self.all.0.len();
-        let of_resource = sized(self.resource.len()) + sized(of_scope);
-        let mut request = Wire(Vec::with_capacity(sized(of_resource)));
-        request.head(1, of_resource);
-        request.bytes(1, &self.resource);
-        request.head(2, of_scope);
-        request.bytes(1, &self.scope);
-        request.0.append(&mut self.all.0);
-        Request { bytes: request.0.into(), count }
-    }
-
-    fn span(&mut self, span: &Span) {
-        let (wire, under) = (&mut self.one, &span.under);
-        wire.0.clear();
+    /// Appends the fields of a span.
+    pub(super) fn write(&mut self, wire: &mut Wire, span: &Span) {
+        let under = &span.under;
         wire.bytes(field::TRACE, &under.trace.to_be_bytes());
         wire.bytes(field::ID, &span.id.to_be_bytes());
         if let Some(state) = &under.state {
@@ -91,42 +52,35 @@ impl Spans {
         wire.fixed_64(field::START, span.from.saturating_mul(1_000_000));
         wire.fixed_64(field::END, span.until.saturating_mul(1_000_000));
         if let Some(error) = &span.error {
-            let mut status = Wire::default();
-            status.bytes(2, error.as_bytes());
-            status.number(3, StatusCode::Error as u64);
-            wire.bytes(field::STATUS, &status.0);
+            wire.message(field::STATUS, |status| {
+                status.bytes(2, error.as_bytes());
+                status.number(3, StatusCode::Error as u64);
+            });
             wire.text_attribute("error.type", error_type(&span.what));
         }
         match &span.what {
-            What::Job(job, step) => self.job(job, step),
-            What::Workflow(workflow) => self.workflow(workflow, span.until.saturating_sub(span.from)),
+            What::Job(job, step) => self.job(wire, job, step),
+            What::Workflow(workflow) => write_workflow(wire, workflow, span.until.saturating_sub(span.from)),
             What::Task { workflow, task, why } => {
-                self.named("wait", task.as_str(), SpanKind::Internal);
-                self.one.text_attribute("workflow.id", &workflow.to_string());
-                self.one.text_attribute("workflow.task.id", task.as_str());
-                self.one.text_attribute("bravo.why", why);
+                write_name(wire, "wait", task.as_str(), SpanKind::Internal);
+                wire.text_attribute("workflow.id", &workflow.to_string());
+                wire.text_attribute("workflow.task.id", task.as_str());
+                wire.text_attribute("bravo.why", why);
             }
         }
     }
 
-    fn job(&mut self, job: &OfJob, step: &Step) {
-        let (operation, kind, operation_type) = match step {
-            Step::Enqueue { .. } => ("enqueue", SpanKind::Producer, Some("send")),
-            Step::Wait(_) => ("wait", SpanKind::Internal, None),
-            Step::Process { .. } => ("process", SpanKind::Consumer, Some("process")),
-            Step::Ack => ("ack", SpanKind::Client, Some("settle")),
-            Step::Nack => ("nack", SpanKind::Client, Some("settle")),
-        };
-        self.named(operation, job.queue.as_str(), kind);
-        self.shared(job);
-        let wire = &mut self.one;
-        if let Some(operation_type) = operation_type {
-            wire.text_attribute("messaging.operation.name", operation);
-            wire.text_attribute("messaging.operation.type", operation_type);
+    fn job(&mut self, wire: &mut Wire, job: &OfJob, step: &Step) {
+        wire.0.extend_from_slice(self.operation(&job.names.queue, step));
+        let (last, id) = &mut self.of_job;
+        if last.replace(job.id) != Some(job.id) {
+            id.clear();
+            let _ = write!(id, "{}", job.id);
         }
+        wire.text_attribute("messaging.message.id", id);
         match step {
             Step::Enqueue { payload_bytes, task } => {
-                wire.text_attribute("bravo.project", job.project.as_str());
+                wire.text_attribute("bravo.project", job.names.project.as_str());
                 wire.number_attribute("messaging.message.body.size", (*payload_bytes).into());
                 if let Some((workflow, task)) = task {
                     wire.text_attribute("workflow.id", &workflow.to_string());
@@ -145,38 +99,47 @@ impl Spans {
         }
     }
 
-    /// Writes what all spans of a job say.
-    fn shared(&mut self, job: &OfJob) {
-        let (last, wire) = &mut self.of_job;
-        if last.replace(job.id) != Some(job.id) {
-            self.text.clear();
-            let _ = write!(self.text, "{}", job.id);
+    /// The fields that are the same for this step of all jobs of a queue.
+    fn operation(&mut self, queue: &Name, step: &Step) -> &[u8] {
+        let (place, operation, kind, operation_type) = match step {
+            Step::Enqueue { .. } => (0, "enqueue", SpanKind::Producer, Some("send")),
+            Step::Wait(_) => (1, "wait", SpanKind::Internal, None),
+            Step::Process { .. } => (2, "process", SpanKind::Consumer, Some("process")),
+            Step::Ack => (3, "ack", SpanKind::Client, Some("settle")),
+            Step::Nack => (4, "nack", SpanKind::Client, Some("settle")),
+        };
+        let (last, wire) = &mut self.of_queue[place];
+        if last.as_ref() != Some(queue) {
+            *last = Some(queue.clone());
             wire.0.clear();
+            write_name(wire, operation, queue.as_str(), kind);
             wire.text_attribute("messaging.system", "bravo");
-            wire.text_attribute("messaging.destination.name", job.queue.as_str());
-            wire.text_attribute("messaging.message.id", &self.text);
+            wire.text_attribute("messaging.destination.name", queue.as_str());
+            if let Some(operation_type) = operation_type {
+                wire.text_attribute("messaging.operation.name", operation);
+                wire.text_attribute("messaging.operation.type", operation_type);
+            }
         }
-        self.one.0.extend_from_slice(&wire.0);
+        &wire.0
     }
+}
 
-    fn workflow(&mut self, workflow: &OfWorkflow, took_ms: u64) {
-        let wire = &mut self.one;
-        wire.bytes(field::NAME, b"workflow-execution");
-        wire.number(field::KIND, SpanKind::Internal as u64);
-        wire.text_attribute("workflow.id", &workflow.id.to_string());
-        wire.text_attribute("workflow.name", &workflow.name);
-        wire.text_attribute("workflow.type", workflow.template.as_ref().map_or("custom", |name| name.as_str()));
-        wire.text_attribute("workflow.status", workflow.status.as_str());
-        wire.number_attribute("workflow.duration", took_ms);
-        wire.number_attribute("workflow.tasks_completed", workflow.tasks_completed.into());
-        wire.text_attribute("bravo.project", workflow.project.as_str());
-    }
+fn write_workflow(wire: &mut Wire, workflow: &OfWorkflow, took_ms: u64) {
+    wire.bytes(field::NAME, b"workflow-execution");
+    wire.number(field::KIND, SpanKind::Internal as u64);
+    wire.text_attribute("workflow.id", &workflow.id.to_string());
+    wire.text_attribute("workflow.name", &workflow.name);
+    wire.text_attribute("workflow.type", workflow.template.as_ref().map_or("custom", |name| name.as_str()));
+    wire.text_attribute("workflow.status", workflow.status.as_str());
+    wire.number_attribute("workflow.duration", took_ms);
+    wire.number_attribute("workflow.tasks_completed", workflow.tasks_completed.into());
+    wire.text_attribute("bravo.project", workflow.project.as_str());
+}
 
-    fn named(&mut self, operation: &str, of: &str, kind: SpanKind) {
-        self.one.head(field::NAME, operation.len() + 1 + of.len());
-        [operation, " ", of].iter().for_each(|part| self.one.0.extend_from_slice(part.as_bytes()));
-        self.one.number(field::KIND, kind as u64);
-    }
+fn write_name(wire: &mut Wire, operation: &str, of: &str, kind: SpanKind) {
+    wire.head(field::NAME, operation.len() + 1 + of.len());
+    [operation, " ", of].iter().for_each(|part| wire.0.extend_from_slice(part.as_bytes()));
+    wire.number(field::KIND, kind as u64);
 }
 
 /// One of few words; the error's own text is in the status.

@@ -1,7 +1,7 @@
 //! Writes protobuf straight into one buffer.
 //!
 //! The generated types own each key, value and id: some thirty allocations for a span, and four spans for a job. That would cost
-//! a good part of what the job itself does.
+//! a good part of what the job itself does. All is inlined, so that keys and their lengths are constants where they are written.
 
 /// How a field's value is written.
 const VARINT: u32 = 0;
@@ -17,65 +17,83 @@ pub(super) struct Wire(pub(super) Vec<u8>);
 
 impl Wire {
     /// Text, bytes, or a message that is encoded already.
-    #[inline]
+    #[inline(always)]
     pub(super) fn bytes(&mut self, field: u32, bytes: &[u8]) {
         self.head(field, bytes.len());
         self.0.extend_from_slice(bytes);
     }
 
+    /// A message that is written in place.
+    #[inline(always)]
+    pub(super) fn message(&mut self, field: u32, write: impl FnOnce(&mut Self)) {
+        self.key(field, SIZED);
+        // Nearly every span's length takes two bytes.
+        let at = self.0.len();
+        self.0.extend_from_slice(&[0; 2]);
+        write(self);
+        let bytes = self.0.len() - at - 2;
+        if varint_bytes(bytes as u64) == 2 {
+            self.0[at..at + 2].copy_from_slice(&[bytes as u8 | 0x80, (bytes >> 7) as u8]);
+        } else {
+            let mut length = Self::default();
+            length.varint(bytes as u64);
+            self.0.splice(at..at + 2, length.0);
+        }
+    }
+
     /// What stands before so many bytes of a field.
-    #[inline]
+    #[inline(always)]
     pub(super) fn head(&mut self, field: u32, bytes: usize) {
         self.key(field, SIZED);
         self.varint(bytes as u64);
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn number(&mut self, field: u32, number: u64) {
         self.key(field, VARINT);
         self.varint(number);
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn fixed_64(&mut self, field: u32, number: u64) {
         self.key(field, FIXED_64);
         self.0.extend_from_slice(&number.to_le_bytes());
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn fixed_32(&mut self, field: u32, number: u32) {
         self.key(field, FIXED_32);
         self.0.extend_from_slice(&number.to_le_bytes());
     }
 
     /// An attribute of a span.
-    #[inline]
+    #[inline(always)]
     pub(super) fn text_attribute(&mut self, key: &str, text: &str) {
         self.attribute(key, sized(text.len()));
         self.bytes(1, text.as_bytes());
     }
 
     /// An attribute of a span.
-    #[inline]
+    #[inline(always)]
     pub(super) fn number_attribute(&mut self, key: &str, number: u64) {
         self.attribute(key, 1 + varint_bytes(number));
         self.number(3, number);
     }
 
     /// A `KeyValue`, up to the fields of its `AnyValue`.
-    #[inline]
+    #[inline(always)]
     fn attribute(&mut self, key: &str, value_bytes: usize) {
         self.head(ATTRIBUTES, sized(key.len()) + sized(value_bytes));
         self.bytes(1, key.as_bytes());
         self.head(2, value_bytes);
     }
 
-    #[inline]
+    #[inline(always)]
     fn key(&mut self, field: u32, kind: u32) {
         self.varint((field << 3 | kind).into());
     }
 
-    #[inline]
+    #[inline(always)]
     fn varint(&mut self, mut number: u64) {
         while number >= 0x80 {
             self.0.push(number as u8 | 0x80);
@@ -86,12 +104,12 @@ impl Wire {
 }
 
 /// All that a field with a number below 16 and so many bytes takes.
-#[inline]
+#[inline(always)]
 pub(super) fn sized(bytes: usize) -> usize {
     1 + varint_bytes(bytes as u64) + bytes
 }
 
-#[inline]
+#[inline(always)]
 fn varint_bytes(number: u64) -> usize {
     (number | 1).ilog2() as usize / 7 + 1
 }

@@ -222,6 +222,27 @@ async fn the_sampler_goes_by_the_callers_flag_or_else_by_a_share_of_the_ids() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn neighbours_keep_their_own_queue_project_and_trace_over_many_requests() {
+    let traced = Traced::start("http/protobuf", &[("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "7")]).await;
+    let whose = |n: usize| (["a", "a", "longer"][n % 3], ["p", "p", "q", "q"][n % 4], n as u128 + 1);
+    let job = |(queue, project, trace)| json!({ "queue": queue, "project_id": project, "metadata": { "traceparent": traceparent(trace, 1) } });
+    let enqueued = traced.post("jobs", json!({ "jobs": Vec::from_iter((0..60).map(whose).map(job)) })).await;
+    for queue in ["a", "longer"] {
+        let asked = json!({ "worker_id": "ann", "max": 60, "lease_ms": 600_000 });
+        traced.post(&format!("queues/{queue}/lease"), asked).await;
+    }
+    for (n, (queue, project, trace)) in (0..60).map(whose).enumerate() {
+        let spans = traced.spans_of(&super::text(&enqueued["jobs"][n]["id"]), 2).await;
+        assert_eq!(object(&spans[0].attributes)["bravo.project"], project);
+        for (span, operation) in spans.iter().zip(["enqueue", "wait"]) {
+            assert_eq!((&span.name, &span.trace_id[..]), (&format!("{operation} {queue}"), &trace.to_be_bytes()[..]));
+            assert_eq!(object(&span.attributes)["messaging.destination.name"], queue);
+        }
+    }
+    assert!(traced.receiver.0.lock().tries >= 120_usize.div_ceil(7));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_rust_library_puts_a_context_beside_other_metadata() {
     let traced = Traced::start("grpc", &[]).await;
     let client = Client::builder().server(format!("http://{}", traced.running()[0])).build().unwrap();
