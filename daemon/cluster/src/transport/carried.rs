@@ -1,13 +1,14 @@
 //! Bytes that travel behind the message that they belong to, and not within it: who sends a chunk of an artifact does
 //! not copy it into the message, and who reads it takes it from what came.
 
+use bravo_common::ids::NodeId;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::TransportError;
 use super::frame::Body;
-use crate::protocol::{Request, Response};
+use crate::protocol::{CallKind, Request, Response};
 
 impl Request {
     /// Whether it or its answer carries a chunk.
@@ -22,9 +23,14 @@ impl Request {
 }
 
 /// A message that may have bytes to be carried.
-pub(super) trait Carries {
+pub trait Carries {
     /// Where they are.
     fn carried(&mut self) -> Option<&mut Bytes>;
+
+    /// Whether these bytes hold a relay within a relay. No node sends one, and decoding many would overflow the stack.
+    fn is_relayed_twice(_body: &[u8]) -> bool {
+        false
+    }
 }
 
 impl Carries for Request {
@@ -35,6 +41,11 @@ impl Carries for Request {
             Self::Relay(relay) => relay.request.carried(),
             _ => None,
         }
+    }
+
+    fn is_relayed_twice(body: &[u8]) -> bool {
+        const RELAY: u32 = CallKind::Relay as u32;
+        matches!(postcard::from_bytes::<(u32, NodeId, NodeId, u32)>(body), Ok((RELAY, _, _, RELAY)))
     }
 }
 
@@ -48,13 +59,16 @@ impl Carries for Response {
 }
 
 /// Encodes a message, and what it carries behind it.
-pub(super) fn pack<T: Carries + Serialize>(mut message: T) -> Result<Body, TransportError> {
+pub fn pack<T: Carries + Serialize>(mut message: T) -> Result<Body, TransportError> {
     let carried = message.carried().map(std::mem::take).unwrap_or_default();
     Ok(Body { message: super::pack(&message)?, carried })
 }
 
 /// Decodes a message, and gives it what came behind it.
-pub(super) fn unpack<T: Carries + DeserializeOwned>(body: &Bytes) -> Result<T, TransportError> {
+pub fn unpack<T: Carries + DeserializeOwned>(body: &Bytes) -> Result<T, TransportError> {
+    if T::is_relayed_twice(body) {
+        return Err(TransportError::Malformed("a relay within a relay".into()));
+    }
     let (mut message, rest): (T, _) =
         postcard::take_from_bytes(body).map_err(|error| TransportError::Malformed(error.to_string()))?;
     match message.carried() {

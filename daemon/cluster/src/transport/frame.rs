@@ -87,7 +87,7 @@ impl FrameReader {
     /// The next frame; `None` at the end of the stream.
     pub async fn next(&mut self) -> Result<Option<(u64, Bytes)>, TransportError> {
         loop {
-            if let Some(frame) = self.take()? {
+            if let Some(frame) = take(&mut self.buffer)? {
                 return Ok(Some(frame));
             }
             match self.stream.read_chunk(256 << 10, true).await {
@@ -97,22 +97,24 @@ impl FrameReader {
             }
         }
     }
+}
 
-    fn take(&mut self) -> Result<Option<(u64, Bytes)>, TransportError> {
-        if self.buffer.len() < HEADER_BYTES {
-            return Ok(None);
-        }
-        let len = (&self.buffer[..4]).get_u32_le() as usize;
-        if !(8..=BODY_BYTES_MAX + 8).contains(&len) {
-            return Err(TransportError::Malformed(format!("a frame of {len} bytes")));
-        }
-        if self.buffer.len() < 4 + len {
-            self.buffer.reserve(4 + len - self.buffer.len());
-            return Ok(None);
-        }
-        self.buffer.advance(4);
-        let mut frame = self.buffer.split_to(len).freeze();
-        let id = frame.get_u64_le();
-        Ok(Some((id, frame)))
+/// Takes the first frame out of what was read, if all of it is there. Public for fuzzing.
+#[doc(hidden)]
+pub fn take(buffer: &mut BytesMut) -> Result<Option<(u64, Bytes)>, TransportError> {
+    if buffer.len() < HEADER_BYTES {
+        return Ok(None);
     }
+    let len = (&buffer[..4]).get_u32_le() as usize;
+    if !(8..=BODY_BYTES_MAX + 8).contains(&len) {
+        return Err(TransportError::Malformed(format!("a frame of {len} bytes")));
+    }
+    if buffer.len() < 4 + len {
+        buffer.reserve(4 + len - buffer.len());
+        return Ok(None);
+    }
+    buffer.advance(4);
+    let mut frame = buffer.split_to(len).freeze();
+    let id = frame.get_u64_le();
+    Ok(Some((id, frame)))
 }

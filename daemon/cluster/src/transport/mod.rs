@@ -12,7 +12,8 @@
 //! coalesced into as few writes as the pipe allows. Nothing hot opens a stream of its own.
 
 mod address;
-mod carried;
+#[doc(hidden)] // Public for fuzzing.
+pub mod carried;
 mod dialling;
 pub mod endpoint;
 pub mod frame;

@@ -33,6 +33,8 @@ pub(super) const fn rows_of(rules: u32) -> u32 {
 
 /// Longest body, and longest rows of one part: no command makes larger rows.
 const PART_BYTES_MAX: u64 = 64 << 20;
+/// Most rows of one part: it ends at 1 MiB of them, and none is empty. An empty row takes 32 times more in memory than here.
+const PART_ROWS_MAX: u64 = 1 << 20;
 const ZSTD_LEVEL: i32 = 3;
 
 /// A key and a value.
@@ -177,6 +179,9 @@ pub(super) fn unpack(rows: &[u8]) -> Result<Vec<Row>, Refusal> {
     let mut plain = Vec::new();
     let read = zstd::Decoder::with_buffer(rows).and_then(|from| from.take(PART_BYTES_MAX).read_to_end(&mut plain));
     read.map_err(|_| bad("its rows are damaged"))?;
+    if postcard::from_bytes::<u64>(&plain).is_ok_and(|count| count > PART_ROWS_MAX) {
+        return Err(bad("a part has too many rows"));
+    }
     postcard::from_bytes(&plain).map_err(|_| bad("its rows are damaged"))
 }
 

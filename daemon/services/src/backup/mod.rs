@@ -40,6 +40,7 @@ use last::LastBackup;
 pub use format::Chunk;
 pub use missing::Missing;
 pub use offline::Writer;
+pub use restore::check_bytes;
 pub use rows::{each_batch, each_chunk};
 
 /// How long a group's leader may take to answer.

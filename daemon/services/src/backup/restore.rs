@@ -1,7 +1,7 @@
 //! Restores a backup into an empty cluster.
 
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufReader, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -55,38 +55,45 @@ struct Checked {
 
 /// Reads a backup from its first byte to its last, whether it is whole and fits this many partitions.
 async fn check(file: &Arc<File>, partitions: u16) -> Result<Checked, Refusal> {
-    let mut parts = Parts::new(BufReader::new(Reader::new(file)));
-    blocking(move || {
-        let Some(Part::Head(head)) = parts.next()? else { return Err(bad("it has no head")) };
-        if head.partitions != partitions {
-            let detail = format!(
-                "the backup is of a cluster with {} partitions, and this one has {partitions}: form one with \
+    let parts = Parts::new(BufReader::new(Reader::new(file)));
+    blocking(move || check_parts(parts, partitions)).await
+}
+
+/// The same for a backup in memory; answers what it lacks. Public for fuzzing.
+#[doc(hidden)]
+pub fn check_bytes(backup: &[u8], partitions: u16) -> Result<MissingArtifacts, Refusal> {
+    check_parts(Parts::new(backup), partitions).map(|checked| checked.missing)
+}
+
+fn check_parts(mut parts: Parts<impl Read>, partitions: u16) -> Result<Checked, Refusal> {
+    let Some(Part::Head(head)) = parts.next()? else { return Err(bad("it has no head")) };
+    if head.partitions != partitions {
+        let detail = format!(
+            "the backup is of a cluster with {} partitions, and this one has {partitions}: form one with \
                  cluster.partitions = {}",
-                head.partitions, head.partitions
-            );
-            return Err(Refusal::new(Code::Conflict, detail));
-        }
-        if !ROWS.contains(&head.rows) {
-            let known = format!("{} to {}", ROWS.start(), ROWS.end());
-            return Err(bad(&format!("its rows have format {}, this bravod knows {known}", head.rows)));
-        }
-        let (mut missing, mut rules) = (MissingArtifacts::default(), rules::OLDEST);
-        loop {
-            match parts.next()? {
-                Some(Part::Rows(group, rows)) if group <= partition_group(partitions - 1) => {
-                    rules = rules::among(&unpack(&rows)?).map_or(rules, |of| rules.max(of.number));
-                }
-                Some(Part::Chunk(of, _)) if of.partition < partitions => {}
-                Some(Part::Missing(version)) => missing.note(version),
-                Some(Part::End) if parts.next()?.is_none() => {
-                    return Ok(Checked { head, missing, rules });
-                }
-                None => return Err(bad("it is cut")),
-                Some(_) => return Err(bad("a part is out of place")),
+            head.partitions, head.partitions
+        );
+        return Err(Refusal::new(Code::Conflict, detail));
+    }
+    if !ROWS.contains(&head.rows) {
+        let known = format!("{} to {}", ROWS.start(), ROWS.end());
+        return Err(bad(&format!("its rows have format {}, this bravod knows {known}", head.rows)));
+    }
+    let (mut missing, mut rules) = (MissingArtifacts::default(), rules::OLDEST);
+    loop {
+        match parts.next()? {
+            Some(Part::Rows(group, rows)) if group <= partition_group(partitions - 1) => {
+                rules = rules::among(&unpack(&rows)?).map_or(rules, |of| rules.max(of.number));
             }
+            Some(Part::Chunk(of, _)) if of.partition < partitions => {}
+            Some(Part::Missing(version)) => missing.note(version),
+            Some(Part::End) if parts.next()?.is_none() => {
+                return Ok(Checked { head, missing, rules });
+            }
+            None => return Err(bad("it is cut")),
+            Some(_) => return Err(bad("a part is out of place")),
         }
-    })
-    .await
+    }
 }
 
 impl Backups {

@@ -1,0 +1,107 @@
+//! Snapshots, as they lie on disk and come from a leader.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use bravo_model::{Key, Value};
+use bravo_storage::snapshot::{SnapshotFile, SnapshotName};
+use bravo_storage::state::{MemoryEngine, StateOptions, StateStore};
+
+use super::input::Input;
+
+type Rows = Vec<(Key, Value)>;
+/// A piece as the index has it: file, offset, bytes, rows, first key, hash.
+type Place = (Option<SnapshotName>, u64, u64, u64, Vec<u8>, [u8; 32]);
+
+/// A sound snapshot gives its rows, damage gives no others, and what is sent on to another node has the same.
+pub(super) fn snapshot(input: &[u8]) -> bool {
+    let mut input = Input(input);
+    let Made { mut bytes, rows, is_honest } = make(&mut input);
+    let is_damaged = input.damage(&mut bytes);
+    let is_sound = is_honest && !is_damaged;
+    let dir = tempfile::tempdir().unwrap();
+    let Some(file) = open(dir.path(), 1, &bytes[..]) else {
+        assert!(!is_sound, "a sound snapshot is refused");
+        return false;
+    };
+    let streamed = rows_of(&file);
+    // Without memory, pieces are read only when their rows are asked for.
+    for read in [&streamed, &filled(&file, u64::MAX), &filled(&file, 0)] {
+        assert!(read.is_some() || !is_sound, "a sound snapshot cannot be read");
+        assert!(!is_honest || read.as_ref().is_none_or(|read| *read == rows), "other rows than were written");
+    }
+    if let Some(streamed) = &streamed {
+        assert_eq!(file.row_count(), streamed.len() as u64);
+        let sent = open(dir.path(), 2, file.whole().unwrap()).expect("what is sent on is accepted");
+        assert_eq!((rows_of(&sent).as_ref(), sent.meta()), (Some(streamed), file.meta()));
+    }
+    streamed.is_some()
+}
+
+fn open(dir: &Path, group: u32, mut bytes: impl io::Read) -> Option<SnapshotFile> {
+    let folder = dir.join(group.to_string());
+    fs::create_dir(&folder).unwrap();
+    io::copy(&mut bytes, &mut File::create(folder.join("1-1.snap")).unwrap()).unwrap();
+    SnapshotFile::look(dir, group).ok().flatten()
+}
+
+fn rows_of(file: &SnapshotFile) -> Option<Rows> {
+    file.rows().collect::<Result<_, _>>().ok()
+}
+
+fn filled(file: &SnapshotFile, memory_bytes_max: u64) -> Option<Rows> {
+    let options = StateOptions { memory_bytes_max, ..StateOptions::default() };
+    let (mut store, mut rows) = (StateStore::new(Arc::new(MemoryEngine::new()), options), Vec::new());
+    file.fill(&mut store).ok()?;
+    let read = store.freeze().for_each(&mut |key, value| {
+        rows.push((*key, value.clone()));
+        true
+    });
+    read.ok().map(|()| rows)
+}
+
+struct Made {
+    bytes: Vec<u8>,
+    rows: Rows,
+    /// Its checksums cover what a node would write, and nothing else.
+    is_honest: bool,
+}
+
+/// Puts any pieces into a file with sound checksums: see `storage/src/snapshot/mod.rs`.
+fn make(input: &mut Input<'_>) -> Made {
+    let (version, meta) = (u32::from(input.byte() % 4), input.bytes());
+    let mut header = [&b"BRAVOSNP"[..], &version.to_le_bytes(), &(meta.len() as u32).to_le_bytes(), meta].concat();
+    let mut is_honest = !input.damage(&mut header) && matches!(version, 1 | 2);
+    header.extend(crc32c::crc32c(&header).to_le_bytes());
+    let (mut bytes, mut rows, mut places) = (header.clone(), Rows::new(), Vec::<Place>::new());
+    for _ in 0..if version == 1 { 1 } else { input.byte() % 8 } {
+        let (before, mut plain) = (rows.len(), Vec::new());
+        for _ in 0..=input.byte() % 16 {
+            let (key, value) = (input.bytes(), input.bytes());
+            let key = &key[..key.len().min(Key::BYTES_MAX)];
+            plain.extend([&[key.len() as u8], key, &(value.len() as u32).to_le_bytes(), value].concat());
+            rows.push((Key::new(key), Value::copy_from_slice(value)));
+        }
+        is_honest &= !input.damage(&mut plain);
+        let mut frame = zstd::bulk::compress(&plain, 1).unwrap();
+        is_honest &= !input.damage(&mut frame);
+        let (count, first) = ((rows.len() - before) as u64, rows[before].0.as_slice().to_vec());
+        places.push((None, bytes.len() as u64, frame.len() as u64, count, first, blake3::hash(&frame).into()));
+        bytes.extend(frame);
+    }
+    is_honest &= rows.is_sorted_by(|one, next| one.0 < next.0);
+    // The first version has no index, and its hash covers all of the file.
+    let (mut end, at, hashed) = match version {
+        1 => (Vec::new(), rows.len(), bytes.clone()),
+        _ => (postcard::to_stdvec(&places).unwrap(), bytes.len(), header),
+    };
+    is_honest &= !input.damage(&mut end);
+    let numbers = [at, bytes.len() + end.len()].map(|number| (number as u64).to_le_bytes());
+    let mut trailer = [b"BRAVOEND", numbers.as_flattened()].concat();
+    is_honest &= !input.damage(&mut trailer);
+    end.extend(trailer);
+    bytes.extend([&end[..], blake3::Hasher::new().update(&hashed).update(&end).finalize().as_bytes()].concat());
+    Made { bytes, rows, is_honest }
+}
