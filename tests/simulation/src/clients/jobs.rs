@@ -54,9 +54,11 @@ impl Jobs {
     }
 
     async fn enqueue(self: Arc<Self>, tag: String) {
+        // A unique key alone would not make a repetition safe: it is free again when its job is over.
+        let is_repeated = chance(0.7);
         let task = Task {
-            key: chance(0.7).then(|| format!("k-{tag}")),
-            unique: chance(0.2).then(|| format!("u-{tag}")),
+            key: is_repeated.then(|| format!("k-{tag}")),
+            unique: (is_repeated && chance(0.3)).then(|| format!("u-{tag}")),
             delay_ms: if chance(0.2) { between(100..2_000) } else { 0 },
             padding: between(0..400) as usize,
             tag,
@@ -72,7 +74,7 @@ impl Jobs {
                 }
                 return;
             }
-            if task.key.is_none() && task.unique.is_none() {
+            if !is_repeated {
                 return;
             }
             rest(20..200).await;
