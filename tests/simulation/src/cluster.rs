@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::plan::{Plan, between};
 use crate::verdict::{broken, count, note};
-use crate::watch;
 use crate::world::{self, HostId, ProcessId};
+use crate::{damage, watch};
 
 const CERTIFICATES: &str = "certificates";
 /// A node ends within this time after a sync of its log has failed, unless it is paused.
@@ -186,6 +186,10 @@ impl Cluster {
                 let failed_at = world::with(|world| world.hosts[host].disk.log_failed_at);
                 if failed_at.is_some_and(|at| now() > at + ENDS_WITHIN) {
                     broken("goes on after a failed sync", format_args!("node {host}"));
+                }
+                let found = damage::files(&folder(host).join("damaged"));
+                if !found.is_empty() && !node.is_excused && !self.plan.has_stray_row() {
+                    broken("damage without cause", format_args!("node {host}: {found:?}"));
                 }
                 if node.life.is_none() && now() >= node.down_until {
                     node.life = Some(self.start(host, node.config.clone()));

@@ -13,6 +13,7 @@
 mod calls;
 mod clients;
 mod cluster;
+mod damage;
 mod faults;
 mod operator;
 mod plan;

@@ -1,19 +1,17 @@
 //! What an operator does by the manual while faults go on: members come and go, and the rules are raised.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
 use bravo_model::rules;
 use http::Method;
 use serde_json::Value;
 
 use crate::clients::Api;
-use crate::cluster::{Cluster, folder};
+use crate::cluster::Cluster;
 use crate::plan::{STORM, between, one_of, rest};
 use crate::verdict::{count, note};
-use crate::world::{self, HostId};
+use crate::world::HostId;
+use crate::{damage, watch};
 
-/// How the members change. A run has one change at most, so that a majority keeps its disks.
+/// What befalls the members. A run has one of these at most, so that a majority keeps its disks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Change {
     /// A node is added.
@@ -22,12 +20,17 @@ pub(crate) enum Change {
     Exchange,
     /// A disk is lost, and its node replaced.
     LostDisk,
-    /// A bit flips on a disk. If the node does not come back from that, it is replaced.
-    FlippedBit,
+    /// A bit flips on the disk of a node that is stopped. If it does not come back from that, it is replaced.
+    BitAtRest,
+    /// The same under a node that runs.
+    BitInUse,
+    /// A replica gets a row that the others lack.
+    StrayRow,
 }
 
 impl Change {
-    pub(crate) const ALL: [Self; 4] = [Self::Growth, Self::Exchange, Self::LostDisk, Self::FlippedBit];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Growth, Self::Exchange, Self::LostDisk, Self::BitAtRest, Self::BitInUse, Self::StrayRow];
 }
 
 async fn some_time_in_the_storm() {
@@ -49,7 +52,11 @@ pub(crate) async fn change_members(cluster: &Cluster, api: &Api) -> anyhow::Resu
             cluster.retire(old);
         }
         Change::LostDisk => replace(cluster, api, old).await?,
-        Change::FlippedBit => flip_a_bit(cluster, old).await?,
+        Change::BitAtRest => damage::flip_at_rest(cluster, old).await?,
+        Change::BitInUse => damage::flip_in_use(cluster, old)?,
+        Change::StrayRow => {
+            watch::plant_stray_row(old as u64, between(0..u64::from(cluster.plan.partitions) + 1) as u32)
+        }
     }
     Ok(())
 }
@@ -81,36 +88,6 @@ async fn remove(api: &Api, host: HostId) {
         }
         rest(200..600).await;
     }
-}
-
-/// At rest, after an orderly stop: damage to the last write before a crash cannot be told from a write that was torn.
-async fn flip_a_bit(cluster: &Cluster, host: HostId) -> anyhow::Result<()> {
-    while !cluster.has_stopped(host) {
-        if cluster.process(host).is_some() {
-            cluster.stop(host, Duration::from_millis(300));
-        }
-        rest(20..21).await;
-    }
-    let files: Vec<PathBuf> =
-        ["log", "snapshot", "blobs"].iter().flat_map(|name| files(&folder(host).join(name))).collect();
-    let path = one_of(&files);
-    let mut bytes = std::fs::read(&path)?;
-    let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or_default();
-    let at = between(0..used as u64 + 1) as usize;
-    note(format_args!("a bit of byte {at} flips in {}", path.display()));
-    bytes[at] ^= 1 << between(0..8);
-    std::fs::write(path, bytes)?;
-    world::with(|world| world.hosts[host].disk.mount(&folder(host)));
-    cluster.excuse(host);
-    Ok(())
-}
-
-/// All files below a folder that are not empty, by name.
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let mut paths: Vec<PathBuf> = folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()).collect();
-    paths.sort();
-    let all = paths.into_iter().flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] });
-    all.filter(|path| path.metadata().is_ok_and(|about| about.len() > 0)).collect()
 }
 
 /// Has a cluster that began with older rules go by the newest. A new one does so by itself, once all nodes have answered.

@@ -27,6 +27,8 @@ pub(crate) struct Plan {
     segment_bytes: u64,
     snapshot_log_bytes: u64,
     memory_bytes: u64,
+    /// Between two rounds in which nodes look for damage.
+    scrub_ms: u64,
     pub(crate) delay: Duration,
     /// The largest datagram that the network carries.
     pub(crate) datagram_bytes: usize,
@@ -58,18 +60,24 @@ impl Plan {
             segment_bytes: one_of(&[8 << 10, 8 << 10, 32 << 10, 128 << 10]),
             snapshot_log_bytes: one_of(&[8 << 10, 32 << 10, 256 << 10]),
             memory_bytes: one_of(&[64 << 10, 64 << 20, 64 << 20]),
+            scrub_ms: one_of(&[1_000, 10_000]),
             delay: Duration::from_micros(one_of(&[100, 500, 5_000])),
             datagram_bytes: one_of(&[1_252, 1_252, 1_472, 8_972]),
             sync_time: Duration::from_micros(one_of(&[200, 2_000, 10_000])),
             faults,
             lull_ms: one_of(&[1_000, 2_000, 4_000]),
-            change: chance(0.3).then(|| one_of(&Change::ALL)),
+            change: chance(0.4).then(|| one_of(&Change::ALL)),
             has_batches: chance(0.3),
             has_workflows: chance(0.4),
             has_runs: chance(0.4),
             has_schedule: chance(0.5),
             has_artifacts: chance(0.4),
         }
+    }
+
+    /// Whether replicas are made to differ, until the cluster repairs that.
+    pub(crate) fn has_stray_row(&self) -> bool {
+        matches!(self.change, Some(Change::StrayRow))
     }
 
     /// What all nodes have alike.
@@ -80,6 +88,7 @@ impl Plan {
         config.storage.log_segment_bytes = self.segment_bytes;
         config.storage.log_cache_bytes = self.segment_bytes;
         config.storage.memory_bytes_max = self.memory_bytes;
+        config.storage.scrub_interval_ms = self.scrub_ms;
         config.storage.cache_disk_bytes = 0;
         config.artifacts.cache_disk_bytes = 0;
         config.artifacts.heal_interval_ms = 2_000;

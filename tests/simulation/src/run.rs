@@ -137,7 +137,7 @@ async fn story(cluster: &Arc<Cluster>, api: &Api, clients: &Clients) -> anyhow::
     sleep(CALM).await;
     in_time("all work ends", clients.finish()).await?;
     in_time("all is read back", clients.judge()).await?;
-    in_time("all replicas say their digests", same_digests(cluster, api)).await
+    in_time("all replicas have the same digests", same_digests(cluster, api)).await
 }
 
 /// By the cluster's own means, as an operator would ask.
@@ -147,10 +147,11 @@ async fn same_digests(cluster: &Cluster, api: &Api) {
         let groups = all["partitions"].as_array().into_iter().flatten().chain([&all["meta"]]);
         let replicas: Vec<&[Value]> =
             groups.map(|group| group["replicas"].as_array().map_or(&[][..], Vec::as_slice)).collect();
-        if replicas.iter().any(|of| of.iter().any(|replica| replica["digest"] != of[0]["digest"])) {
+        let differ = replicas.iter().any(|of| of.iter().any(|replica| replica["digest"] != of[0]["digest"]));
+        if differ && !cluster.plan.has_stray_row() {
             return broken("replicas differ", all);
         }
-        if replicas.iter().all(|of| of.len() == cluster.hosts().len()) {
+        if !differ && replicas.iter().all(|of| of.len() == cluster.hosts().len()) {
             return;
         }
         sleep(Duration::from_secs(1)).await;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bravo_cluster::Cluster;
 use bravo_cluster::raft::group::Group;
 use bravo_common::ids::{GroupId, NodeId};
-use bravo_model::{Key, Read, invariant};
+use bravo_model::{Key, Read, Txn, invariant};
 use parking_lot::Mutex;
 
 use crate::verdict::{broken, count};
@@ -21,6 +21,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(crate) static ROWS_EVERY: AtomicU64 = AtomicU64::new(1);
 /// All replicas make a snapshot at each look, and purge their logs.
 pub(crate) static SNAPSHOT_STORM: AtomicBool = AtomicBool::new(false);
+
+/// The replica that is yet to get a row of its own.
+static STRAY: Mutex<Option<(NodeId, GroupId)>> = Mutex::new(None);
 
 /// What any node was seen to have, in any of its lives.
 struct Seen {
@@ -53,9 +56,22 @@ pub(crate) fn leader(group: GroupId) -> Option<NodeId> {
     SEEN.lock().leaders.range((group, 0)..(group + 1, 0)).next_back().map(|(_, node)| *node)
 }
 
+/// Has a replica differ from the others, by a row that no command reads.
+pub(crate) fn plant_stray_row(node: NodeId, group: GroupId) {
+    *STRAY.lock() = Some((node, group));
+}
+
+/// Behind the keys of all tables.
+fn stray_key() -> Key {
+    Key::new(&[0xff, 0xff])
+}
+
 async fn watch(node: NodeId, group: Group) {
     let (mut applied, mut last) = (group.replica.watch_applied(), None);
     loop {
+        if STRAY.lock().take_if(|at| *at == (node, group.replica.group)).is_some() {
+            group.replica.state.write().put(stray_key(), vec![1].into());
+        }
         look_at_raft(node, &group);
         look_at_rows(node, &group, &mut last);
         if SNAPSHOT_STORM.load(Ordering::Relaxed) {
@@ -109,7 +125,7 @@ fn look_at_rows(node: NodeId, group: &Group, last: &mut Option<u64>) {
         return;
     }
     let mut rows = blake3::Hasher::new();
-    state.scan(&Key::new(&[]), &Key::new(&[0xff; Key::BYTES_MAX]), &mut |key, value| {
+    state.scan(&Key::new(&[]), &stray_key(), &mut |key, value| {
         rows.update(key.as_slice()).update(&value.len().to_le_bytes()).update(value);
         true
     });
@@ -119,7 +135,7 @@ fn look_at_rows(node: NodeId, group: &Group, last: &mut Option<u64>) {
     }
     let is_new = agree("replicas differ", &mut SEEN.lock().rows, (id, index), rows.finalize());
     count(if is_new { "states checked" } else { "states compared" });
-    for violation in if is_new { invariant::check(&*state) } else { Vec::new() } {
+    for violation in if is_new && !state.contains(&stray_key()) { invariant::check(&*state) } else { Vec::new() } {
         broken(violation.name, format_args!("node {node}, group {id}, at {index}: {}", violation.detail));
     }
 }
