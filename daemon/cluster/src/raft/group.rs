@@ -83,7 +83,8 @@ impl Group {
     ) -> anyhow::Result<Self> {
         let machine = Machine::new(replica.clone(), options.snapshots);
         let newest = machine.newest();
-        let raft = Raft::new(replica.node, options.raft, network, RaftLog::new(log.clone()), machine);
+        let raft_log = RaftLog::paced(log.clone(), replica.leadership.followers.clone());
+        let raft = Raft::new(replica.node, options.raft, network, raft_log, machine);
         let raft = guarded(tasks, replica.group, raft).await?;
         let proposer = Proposer::start(raft.clone(), replica.clone(), options.proposer, tasks);
         let group = Self { raft, replica, proposer, snapshot_log_bytes: options.snapshot_log_bytes, log, newest };

@@ -7,6 +7,7 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
+use std::sync::Arc;
 
 use bravo_model::planted::Bug;
 use bravo_storage::log::{GroupLog, LogError, LogPoint, Record};
@@ -14,6 +15,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 
+use super::pace::Followers;
 use crate::raft_types::alias::{LogEntry, LogId, Vote};
 use crate::raft_types::stored;
 use crate::raft_types::{Batch, TypeConfig};
@@ -29,12 +31,19 @@ const READ_BYTES_MAX: usize = 4 << 20;
 #[derive(Clone)]
 pub struct RaftLog {
     log: GroupLog,
+    /// Is told what is on disk.
+    followers: Arc<Followers>,
 }
 
 impl RaftLog {
     /// Openraft's view of this group's log.
     pub fn new(log: GroupLog) -> Self {
-        Self { log }
+        Self::paced(log, Arc::default())
+    }
+
+    /// The same for a group that runs, whose followers are paced by what this node has on disk.
+    pub(super) fn paced(log: GroupLog, followers: Arc<Followers>) -> Self {
+        Self { log, followers }
     }
 
     /// Entries from this one on, some of them; none at the end.
@@ -121,7 +130,14 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
         I::IntoIter: OptionalSend,
     {
         let records = entries.into_iter().map(encode).collect::<io::Result<Vec<_>>>()?;
-        let done = Box::new(move |result: Result<(), LogError>| callback.io_completed(result.map_err(to_io)));
+        let last = records.last().map(|record| to_log_id(LogPoint { term: record.term, index: record.index }));
+        let followers = self.followers.clone();
+        let done = Box::new(move |result: Result<(), LogError>| {
+            if let (Ok(()), Some(last)) = (&result, last) {
+                followers.synced(last);
+            }
+            callback.io_completed(result.map_err(to_io));
+        });
         self.log.append(records, done).map_err(to_io)
     }
 

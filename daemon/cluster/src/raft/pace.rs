@@ -2,8 +2,8 @@
 //! gathered where nobody waits for them.
 //!
 //! A commit needs a majority, so as many followers as that takes get each entry at once: those that would stand for
-//! election first. The others get small entries in rounds, as long as the first ones answer. A message that only
-//! carries the commit index waits a moment for an entry that carries it too.
+//! election first. The others get small entries in rounds, as long as the first ones answer and the leader's own
+//! disk keeps up. A message that only carries the commit index waits a moment for an entry that carries it too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,6 +53,8 @@ struct Inner {
     voters: Vec<NodeId>,
     /// The last entry that each of them has on disk.
     has: BTreeMap<NodeId, LogId>,
+    /// The last entry that this node has on disk.
+    synced: Option<LogId>,
     /// When what each of them answered last as a follower was sent, and the leader's term.
     heard: BTreeMap<NodeId, (u64, Moment)>,
     /// Whose disks are nearly full.
@@ -69,6 +71,11 @@ impl Followers {
 
     pub(super) fn answered(&self, node: NodeId, has: LogId) {
         self.inner.lock().has.insert(node, has);
+    }
+
+    /// This node has the entry on disk.
+    pub(super) fn synced(&self, entry: LogId) {
+        self.inner.lock().synced = Some(entry);
     }
 
     /// The node answered, as a follower of this term's leader, what was sent to it then.
@@ -120,13 +127,14 @@ impl Followers {
         configs.iter().map(majority).min().flatten()
     }
 
-    /// Whether enough voters whose turn is before that of `node` have this entry, so that commits need not wait for it.
+    /// Whether the leader and the voters whose turn is before that of `node` are a majority that has this entry on disk, so
+    /// that commits need not wait for `node`.
     fn do_without(&self, node: NodeId, entry: Option<LogId>) -> bool {
         let inner = self.inner.lock();
         let needed = inner.voters.len().div_ceil(2);
         let before = inner.voters.iter().take_while(|voter| **voter != node);
         let have = before.filter(|voter| inner.has.get(voter).copied() >= entry).count();
-        needed > 0 && have >= needed
+        needed > 0 && have + usize::from(inner.synced >= entry) > needed
     }
 }
 
@@ -286,6 +294,8 @@ mod tests {
         followers.lead(1, 1, &[1, 2, 3]);
         assert!(!followers.do_without(3, Some(id(7))));
         followers.answered(2, id(7));
+        assert!(!followers.do_without(3, Some(id(7))), "the leader's own disk is slow");
+        followers.synced(id(9));
         assert!(followers.do_without(3, Some(id(7))));
         assert!(!followers.do_without(3, Some(id(8))), "node 2 has stopped to answer");
         followers.answered(3, id(9));
@@ -304,6 +314,7 @@ mod tests {
         let followers = Arc::new(Followers::default());
         followers.lead(1, 1, &[1, 2, 3]);
         followers.answered(2, id(9));
+        followers.synced(id(9));
         let began = Instant::now();
         let mut paced = pace(stream::iter((1..4).map(|index| request(index, index - 1))), 3, followers);
         for index in 1..4 {
