@@ -79,6 +79,7 @@ pub async fn serve(
     };
     if failure.is_none() {
         tracing::info!(node = config.node.id, "stopping");
+        node.cluster.decline_leadership();
         // While this node still serves, so that they can say what became of their jobs.
         sd::stopping("agents leave", longest);
         node.services.scaling.agents.stop(patience).await;

@@ -2,9 +2,10 @@
 //! node leads before it stops.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bravo_common::ids::{NodeId, group_label};
+use futures_util::future::join_all;
 use tokio::time::MissedTickBehavior;
 
 use crate::raft::group::Group;
@@ -17,21 +18,44 @@ const HANDOVERS_PER_ROUND: usize = 3;
 /// Groups that a node may lead beyond its share before any is moved.
 const SLACK: usize = 1;
 /// How long a successor may take to lead when this node stops.
-const SUCCEEDS_WITHIN: Duration = Duration::from_secs(1);
+const SUCCEEDS_WITHIN: Duration = Duration::from_secs(2);
+/// How long a node stays after a handover, so that its last answers leave and the others learn whom to ask.
+const STAYS_AFTER: Duration = Duration::from_millis(100);
+/// How often a node that stops hands over: a successor may fail, and nodes of earlier versions give groups back.
+const HANDOVERS_MAX: usize = 3;
 
-/// Gives leadership of a group to another voter that has caught up, if this node leads it.
-pub(crate) async fn hand_over(group: &Group) {
-    if !group.replica.is_leader() {
-        return;
+/// Gives all that this node leads to other voters that have caught up and stay.
+pub(crate) async fn hand_over(cluster: &Cluster) {
+    cluster.decline_leadership();
+    for _ in 0..HANDOVERS_MAX {
+        let handed = join_all(cluster.groups().iter().map(|group| hand_over_group(cluster, group))).await;
+        if !handed.contains(&true) {
+            return;
+        }
+        tokio::time::sleep(STAYS_AFTER).await;
     }
-    let Some(target) = group.successor() else { return };
-    if group.hand_to(target).await.is_err() {
-        return;
+}
+
+/// False if this node does not lead the group, or nobody takes it.
+async fn hand_over_group(cluster: &Cluster, group: &Group) -> bool {
+    if !group.raft.is_leader() {
+        return false;
     }
-    let deadline = Instant::now() + SUCCEEDS_WITHIN;
-    while group.replica.is_leader() && Instant::now() < deadline {
+    for successor in group.successors() {
+        if cluster.takes_leadership(successor).await && group.hand_to(successor).await.is_ok() {
+            let _ = tokio::time::timeout(SUCCEEDS_WITHIN, succeeded(cluster.node, group)).await;
+            return true;
+        }
+    }
+    false
+}
+
+/// Ready when another node leads, and all that this one proposed is applied here: only then are its callers answered.
+async fn succeeded(node: NodeId, group: &Group) {
+    while group.replica.leader().is_none_or(|leader| leader == node) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
+    group.replica.wait_applied(group.log_status().last).await;
 }
 
 /// Each group has a preferred leader. A node that leads more than its share hands others' groups over when these have
@@ -51,6 +75,9 @@ pub(crate) async fn spread_leaders(cluster: Arc<Cluster>) {
             let Some(preferred) = preferred_leader(group) else { continue };
             let stays = preferred == cluster.node || cluster.was_moved_here(group.replica.group);
             if stays || !group.replica.is_leader() || !group.may_lead(preferred) {
+                continue;
+            }
+            if !cluster.takes_leadership(preferred).await {
                 continue;
             }
             tracing::info!(partition = group_label(group.replica.group), to = preferred, "handing leadership over");

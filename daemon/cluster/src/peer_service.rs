@@ -194,7 +194,7 @@ impl Service for PeerService {
         let group = self.group(group)?;
         let replica = group.replica.clone();
         let requests = requests.map(move |Append { request, now }| {
-            replica.hear_of(committed(&request), now);
+            replica.hear_of(request.vote.candidate, committed(&request), now);
             request.into()
         });
         let answers = group.raft.stream_append(requests);
@@ -218,7 +218,7 @@ fn committed(request: &AppendRequest) -> u64 {
 type RaftFailure = openraft::errors::RaftError<crate::raft_types::TypeConfig>;
 
 async fn heartbeat(group: &Group, request: AppendRequest, now: Time) -> Result<ControlAnswer, RaftFailure> {
-    let committed = committed(&request);
+    let (leader, committed) = (request.vote.candidate, committed(&request));
     let request = alias::AppendRequest::from(request);
     let prev = request.prev_log_id;
     let last = request.entries.last().map(|entry| entry.log_id).or(prev);
@@ -227,7 +227,7 @@ async fn heartbeat(group: &Group, request: AppendRequest, now: Time) -> Result<C
     if !matches!(result, Err(StreamAppendError::HigherVote(_))) && !group.replica.is_leader() {
         group.replica.hear();
         group.replica.clock.follow(now);
-        group.replica.hear_of(committed, now);
+        group.replica.hear_of(leader, committed, now);
     }
     Ok(ControlAnswer::Append(appended(result), group.replica.condition()))
 }

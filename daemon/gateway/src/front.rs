@@ -14,8 +14,8 @@ use bravo_common::telemetry::events::{RequestDone, RequestShed};
 use bravo_model::audit::NewEntry;
 use bravo_model::trace::Context;
 use bravo_model::{Code, Refusal};
-use http::header::{CONTENT_TYPE, HOST, ORIGIN};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response};
+use http::header::{CONNECTION, CONTENT_TYPE, HOST, ORIGIN};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Version};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tower::ServiceExt;
@@ -87,7 +87,7 @@ impl Front {
     /// Answers one request.
     pub(crate) async fn answer(&self, mut request: Request<Body>) -> Response<Body> {
         let began = Instant::now();
-        let method = request.method().clone();
+        let (method, version) = (request.method().clone(), request.version());
         let id = request_id(request.headers());
         let is_grpc = is_grpc(request.headers());
         let uri = request.uri().path().to_owned();
@@ -121,6 +121,10 @@ impl Front {
         RequestDone { method: &method, endpoint, status: response.status(), took: began.elapsed(), request_id }.emit();
         standings.tell(response.headers_mut());
         response.headers_mut().insert(REQUEST_ID, id);
+        // A connection that is kept would be closed later, perhaps just when its next request is on the way.
+        if version == Version::HTTP_11 && self.app.leaves.load(Ordering::Relaxed) {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         response
     }
 

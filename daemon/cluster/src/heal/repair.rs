@@ -96,7 +96,7 @@ impl Healing {
 async fn avoid_leading(cluster: &Cluster, group: &Group) {
     loop {
         if group.raft.is_leader()
-            && let Some(successor) = group.successor()
+            && let Some(&successor) = group.successors().first()
         {
             let _ = group.hand_to(successor).await;
         }

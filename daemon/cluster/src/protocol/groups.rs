@@ -66,6 +66,10 @@ pub struct TransferLeadership {
     pub to: NodeId,
 }
 
+/// Asks a node whether it takes leaderships; one that is about to stop refuses.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OfferLeadership;
+
 /// Adds a node to the group, or notes where it is by now, at the group's leader.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AddMember {

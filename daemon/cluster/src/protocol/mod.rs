@@ -154,6 +154,7 @@ calls! {
     SetAside => Done(()),
     AskRepair => Repair(Option<RepairOffer>),
     ReadRepair => Chunk(Option<Bytes>),
+    OfferLeadership => Done(()),
 }
 
 /// Any reply, or why there is none, as it travels.

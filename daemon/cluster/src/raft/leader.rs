@@ -17,6 +17,9 @@ use super::moment::Moment;
 use super::replica::Replica;
 use crate::raft_types::stored::Vote;
 
+/// A group that has lost its leader has the next one within this time, if nothing is wrong.
+const CHANGE_WITHIN: Duration = Duration::from_secs(1);
+
 /// The leader of a group as this node knows it.
 pub(super) struct KnownLeader {
     /// The one that this node follows, or itself; 0 for none.
@@ -27,6 +30,12 @@ pub(super) struct KnownLeader {
     of_others: Mutex<(u64, NodeId)>,
     /// When this node last heard from the group's leader, or gave its vote.
     heard: Mutex<Instant>,
+    /// The last two nodes that were heard as leaders, the later one first, and when.
+    heard_last: Mutex<[Option<(NodeId, Instant)>; 2]>,
+    /// When this node last sent a pre-vote.
+    asked: Mutex<Option<Instant>>,
+    /// The last one that ceased to lead, and when.
+    former: Mutex<Option<(NodeId, Instant)>>,
     /// How much of what the leader has committed is here.
     progress: Progress,
 }
@@ -38,6 +47,9 @@ impl Default for KnownLeader {
             changes: watch::channel(0).0,
             of_others: Mutex::default(),
             heard: Mutex::new(Instant::now()),
+            heard_last: Mutex::default(),
+            asked: Mutex::default(),
+            former: Mutex::default(),
             progress: Progress::default(),
         }
     }
@@ -101,9 +113,32 @@ impl Replica {
         *self.known_leader.heard.lock() = Instant::now();
     }
 
+    /// When this node last sent a pre-vote.
+    pub(super) fn asked(&self) -> Option<Instant> {
+        *self.known_leader.asked.lock()
+    }
+
+    /// This node sends a pre-vote.
+    pub(super) fn ask(&self) {
+        *self.known_leader.asked.lock() = Some(Instant::now());
+    }
+
+    /// Whether the node was heard as the group's leader within this time.
+    pub(crate) fn has_heard(&self, leader: NodeId, within: Duration) -> bool {
+        self.known_leader.heard_last.lock().iter().flatten().any(|(id, at)| *id == leader && at.elapsed() < within)
+    }
+
+    /// Who led until a moment ago. Calls wait for the next leader meanwhile, and do not fail.
+    pub fn led_just_now(&self) -> Option<NodeId> {
+        self.known_leader.former.lock().filter(|(_, until)| until.elapsed() < CHANGE_WITHIN).map(|(id, _)| id)
+    }
+
     /// The group's leader said how far it has committed when its clock showed that. A node that was stopped for a while
     /// finds what was said meanwhile.
-    pub(crate) fn hear_of(&self, committed: u64, said: Time) {
+    pub(crate) fn hear_of(&self, leader: NodeId, committed: u64, said: Time) {
+        let mut last = self.known_leader.heard_last.lock();
+        *last = [Some((leader, Instant::now())), last[0].filter(|(id, _)| *id != leader).or(last[1])];
+        drop(last);
         let ago = Duration::from_millis(self.clock.now().saturating_sub(said));
         self.known_leader.progress.hear(committed, self.applied(), Moment::now() - ago);
     }
@@ -119,7 +154,11 @@ impl Replica {
             *self.known_leader.of_others.lock() = (term, 0);
         }
         let id = leader.unwrap_or(0);
-        let before = self.known_leader.id.swap(id, Ordering::AcqRel);
+        let before = self.known_leader.id.load(Ordering::Acquire);
+        if before != id && before != 0 {
+            *self.known_leader.former.lock() = Some((before, Instant::now()));
+        }
+        self.known_leader.id.store(id, Ordering::Release);
         self.known_leader.changes.send_if_modified(|seen| std::mem::replace(seen, id) != id);
         if before != id {
             LeaderChanged { group: self.group, leader, term }.emit();

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::io::Read;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bravo_common::ids::NodeId;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
@@ -29,6 +30,11 @@ use crate::transport::{self, Transport, TransportError};
 
 /// Append requests under way to one follower in one group.
 const PIPELINE_MAX: usize = 32;
+
+/// A voter may have heard the leader so much later than this node did, and refuses a pre-vote for that much longer.
+const HEARD_LATER_MAX: Duration = Duration::from_millis(100);
+/// Pause before such a voter is asked again.
+const PRE_VOTE_PAUSE: Duration = Duration::from_millis(4);
 
 /// Bytes of a snapshot that are read at a time.
 const SNAPSHOT_CHUNK: usize = 256 << 10;
@@ -226,8 +232,20 @@ impl RaftNetworkV2<TypeConfig> for Network {
         self.ask_vote(Control::Vote(self.replica.group, request.into())).await
     }
 
-    async fn pre_vote(&mut self, request: VoteRequest, _option: RPCOption) -> Result<VoteResponse, RpcError> {
-        self.ask_vote(Control::PreVote(self.replica.group, request.into())).await
+    async fn pre_vote(&mut self, request: VoteRequest, option: RPCOption) -> Result<VoteResponse, RpcError> {
+        self.replica.ask();
+        // openraft gives a vote as much time as a lease lasts.
+        let (heard, lease) = (self.replica.heard(), option.hard_ttl());
+        loop {
+            let answer = self.ask_vote(Control::PreVote(self.replica.group, request.clone().into())).await?;
+            let vote = stored::Vote::from(answer.vote);
+            let follows = vote.is_leader && vote.candidate != self.node && vote.term < request.vote.leader_id.term;
+            let may_grant_soon = !answer.vote_granted && follows && answer.last_log_id <= request.last_log_id;
+            if !may_grant_soon || self.replica.heard() != heard || heard.elapsed() > lease + HEARD_LATER_MAX {
+                return Ok(answer);
+            }
+            tokio::time::sleep(PRE_VOTE_PAUSE).await;
+        }
     }
 
     async fn full_snapshot(

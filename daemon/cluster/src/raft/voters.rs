@@ -70,11 +70,13 @@ impl Group {
         self.is_alive(node) && self.has_caught_up(node) && !self.replica.knows_set_aside(node)
     }
 
-    /// At the leader: who takes over when it goes; not the same node for all groups.
-    pub(crate) fn successor(&self) -> Option<NodeId> {
+    /// At the leader: who can take over when it goes; not the same node first for all groups.
+    pub(crate) fn successors(&self) -> Vec<NodeId> {
         let own = *self.raft.node_id();
-        let able: Vec<NodeId> = self.voters().into_iter().filter(|id| *id != own && self.may_lead(*id)).collect();
-        able.get(self.replica.group as usize % able.len().max(1)).copied()
+        let mut able: Vec<NodeId> = self.voters().into_iter().filter(|id| *id != own && self.may_lead(*id)).collect();
+        let first = self.replica.group as usize % able.len().max(1);
+        able.rotate_left(first);
+        able
     }
 
     fn voters_max(&self) -> usize {
@@ -125,7 +127,7 @@ impl Group {
             self.can_do_without(node, &voters).await?;
         }
         if node == *self.raft.node_id()
-            && let Some(other) = self.successor()
+            && let Some(&other) = self.successors().first()
         {
             let _ = self.hand_to(other).await;
             return Err(ProposeError::NotLeader(Some(other)));

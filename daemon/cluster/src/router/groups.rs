@@ -1,23 +1,27 @@
 //! What this node answers for its replicas of the groups.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bravo_common::ids::{GroupId, NodeId};
-use bravo_model::Refusal;
+use bravo_model::{Code, Refusal};
 
 use super::Cluster;
 use super::calls::CallError;
 use super::leaders::no_group;
 use crate::protocol::{
-    AddMember, GetDigest, GetStatus, NodeStatus, Propose, PutMarker, QueryLeader, QueryReplica, RemoveMember,
-    TransferLeadership,
+    AddMember, GetDigest, GetStatus, NodeStatus, OfferLeadership, Propose, PutMarker, QueryLeader, QueryReplica,
+    RemoveMember, TransferLeadership,
 };
 use crate::query;
 use crate::raft::group::Group;
+use crate::transport::TransportError;
 
 /// A group whose leadership somebody moved on purpose is not handed on for so long.
 const MOVED_STAYS: Duration = Duration::from_secs(600);
+/// How long a node may take to say whether it takes leaderships.
+const OFFER_PATIENCE: Duration = Duration::from_secs(1);
 
 impl Cluster {
     /// Answers calls on this node's replicas.
@@ -43,6 +47,10 @@ impl Cluster {
             digest.ok_or_else(|| CallError::Unknown(format!("no marker at index {index}")))
         });
         self.answer(self, async |cluster: Arc<Self>, _, call: TransferLeadership| cluster.move_leadership(call).await);
+        self.answer(self, async |cluster: Arc<Self>, _, OfferLeadership| {
+            let stops = || Refusal::new(Code::Conflict, "the node is about to stop").into();
+            if cluster.is_leaving.load(Ordering::Relaxed) { Err(stops()) } else { Ok(()) }
+        });
         self.answer(self, async |cluster: Arc<Self>, _, AddMember { group, node, member }| {
             Ok(cluster.known_group(group)?.add_member(node, member).await?)
         });
@@ -72,6 +80,17 @@ impl Cluster {
             return Ok(());
         }
         Ok(here.transfer(to).await?)
+    }
+
+    /// This node is about to stop, so the others are to hand it no leadership any more.
+    pub fn decline_leadership(&self) {
+        self.is_leaving.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether another node takes leaderships. It is asked first, since a handover cannot be refused or taken back.
+    pub(crate) async fn takes_leadership(&self, node: NodeId) -> bool {
+        let answer = tokio::time::timeout(OFFER_PATIENCE, self.call(node, OfferLeadership)).await;
+        matches!(answer, Ok(Ok(()) | Err(CallError::Transport(TransportError::Unsupported(_)))))
     }
 
     /// Whether somebody moved the group's leadership here lately, so that it is to stay.

@@ -17,8 +17,10 @@ use crate::query;
 use crate::raft::group::Group;
 use crate::transport::TransportError;
 
-/// How long a node that was asked as the leader may still answer when another one leads.
-const MOVED_PATIENCE: Duration = Duration::from_millis(100);
+/// How long a node that was asked as the leader may still answer when it has handed the leadership over.
+const MOVED_PATIENCE: Duration = Duration::from_secs(1);
+/// The same for a call that waits for something to happen, which it may never do there.
+const MOVED_WAITING_PATIENCE: Duration = Duration::from_millis(100);
 /// How long after its deadline a call still waits for an answer that is under way.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(5);
 /// How long a call looks for a leader. Elections take about a second; after this the caller had better ask another
@@ -27,7 +29,7 @@ const LEADERLESS_MAX: Duration = Duration::from_secs(10);
 /// The least that a call looks for one, even if the group has had no leader for long.
 const LEADERLESS_MIN: Duration = Duration::from_secs(2);
 /// Pause before a leader is looked for again.
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// How often a command may be sent when the outcome of the first try is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +63,8 @@ impl Cluster {
         }
     }
 
-    /// Asks the group's leader once for ready jobs of at least this priority, and tells it what lanes were given elsewhere.
+    /// Asks the group's leader for ready jobs of at least this priority, and tells it what lanes were given elsewhere. A
+    /// handover is waited for; a group that has had no leader for a while is not, since others may have jobs.
     pub async fn lease(
         &self,
         group: GroupId,
@@ -70,7 +73,11 @@ impl Cluster {
         priority_min: u8,
     ) -> Result<Delivery, Refusal> {
         let call = LeaseJobs { group, lease, served_elsewhere, priority_min };
-        let delivery = self.call_leader(group, call, Repeat::Never, Instant::now()).await?;
+        let here = self.group(group).ok_or_else(|| no_group(group))?;
+        let is_led =
+            Duration::from_millis(self.silent_ms(group)) < here.lease() || here.replica.led_just_now().is_some();
+        let deadline = Instant::now() + if is_led { here.lease() } else { Duration::ZERO };
+        let delivery = self.call_leader(group, call, Repeat::Never, deadline).await?;
         if !delivery.jobs.is_empty() {
             self.written.note(group, self.now(group));
         }
@@ -192,8 +199,8 @@ impl Cluster {
         }
     }
 
-    /// Asks the node that leads. If another one comes to lead, an answer is awaited a moment longer: a dead node's connection
-    /// breaks only when it has been silent for long.
+    /// Asks the node that leads. If another one comes to lead, an answer is awaited a moment longer, unless the
+    /// node had fallen silent: a dead node's connection breaks only after seconds.
     async fn request_while_leading(
         &self,
         group: &Group,
@@ -203,9 +210,13 @@ impl Cluster {
         if node == self.node {
             return self.request(node, request).await;
         }
+        let patience = if request.waits() { MOVED_WAITING_PATIENCE } else { MOVED_PATIENCE };
         let moved = async {
             group.replica.led_by_another_than(node).await;
-            tokio::time::sleep(MOVED_PATIENCE).await;
+            // This node may have heard it a little later than those who elected another one.
+            if group.replica.has_heard(node, group.lease() * 9 / 10) {
+                tokio::time::sleep(patience).await;
+            }
         };
         tokio::select! {
             biased;

@@ -8,6 +8,7 @@ mod written;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use bravo_common::ids::{GroupId, META_GROUP, NodeId};
@@ -43,6 +44,8 @@ pub struct Cluster {
     pub tasks: Tasks,
     /// Groups whose leadership somebody moved here on purpose, and when.
     moved_here: Mutex<BTreeMap<GroupId, Instant>>,
+    /// This node is about to stop.
+    is_leaving: AtomicBool,
 }
 
 impl Cluster {
@@ -65,6 +68,7 @@ impl Cluster {
             handlers: Handlers::default(),
             tasks,
             moved_here: Mutex::default(),
+            is_leaving: AtomicBool::new(false),
         });
         cluster.answer_for_groups();
         cluster.answer_for_members();

@@ -93,9 +93,15 @@ fn proposer_options(config: &Config) -> ProposerOptions {
 pub(super) fn timing(config: &Config) -> Timing {
     Timing {
         heartbeat: Duration::from_millis(config.raft.heartbeat_interval_ms),
+        lease: Duration::from_millis(lease_ms(config)),
         silence_min: Duration::from_millis(config.raft.election_timeout_min_ms),
         silence_max: Duration::from_millis(config.raft.election_timeout_max_ms),
     }
+}
+
+/// A leader's lease, and each follower's promise not to vote. Nodes of all versions must come to the same.
+fn lease_ms(config: &Config) -> u64 {
+    config.raft.election_timeout_min_ms - config.raft.heartbeat_interval_ms / 4
 }
 
 /// Bytes on disk beyond which the group that holds the oldest segment makes a snapshot, so that a quiet
@@ -105,10 +111,7 @@ pub(super) fn log_bytes_max(config: &Config) -> u64 {
 }
 
 fn raft_config(config: &Config) -> anyhow::Result<openraft::Config> {
-    let raft = &config.raft;
-    // A leader's lease ends a little before any follower asks for an election, so that the others,
-    // who heard the leader a moment later, do not refuse it.
-    let lease = raft.election_timeout_min_ms - raft.heartbeat_interval_ms / 4;
+    let (raft, lease) = (&config.raft, lease_ms(config));
     let built = openraft::Config {
         cluster_name: config.cluster.name.clone(),
         heartbeat_interval: raft.heartbeat_interval_ms,

@@ -132,9 +132,7 @@ impl ClusterNode {
 
     /// Hands over what this node leads.
     pub async fn hand_over(&self) {
-        for group in self.cluster.groups() {
-            leadership::hand_over(group).await;
-        }
+        leadership::hand_over(&self.cluster).await;
     }
 
     /// Stops the groups, then all background tasks, and closes the log.

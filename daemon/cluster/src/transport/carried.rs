@@ -20,6 +20,15 @@ impl Request {
             _ => false,
         }
     }
+
+    /// Whether it may be answered only when something happens.
+    pub(crate) fn waits(&self) -> bool {
+        match self {
+            Self::ReadStream(_) | Self::AwaitEnd(_) => true,
+            Self::Relay(relay) => relay.request.waits(),
+            _ => false,
+        }
+    }
 }
 
 /// A message that may have bytes to be carried.

@@ -197,7 +197,7 @@ impl Peer {
         if request.is_of_chunk() {
             return self.chunk_call(request).await;
         }
-        let slot = if waits(&request) { &self.waiting } else { &self.client };
+        let slot = if request.waits() { &self.waiting } else { &self.client };
         let answer = self.shared(slot, StreamKind::Client).await?.call(carried::pack(request)?).await?;
         match carried::unpack(&answer)? {
             Response::Unsupported => Err(TransportError::Unsupported(self.node)),
@@ -253,15 +253,6 @@ impl Peer {
         let mux = Mux::open(&self.connection().await?, kind, 0, self.dialling.cluster()).await?;
         *slot = Some(mux.clone());
         Ok(mux)
-    }
-}
-
-/// Whether a call may be answered only when something happens.
-fn waits(request: &Request) -> bool {
-    match request {
-        Request::ReadStream(_) | Request::AwaitEnd(_) => true,
-        Request::Relay(relay) => waits(&relay.request),
-        _ => false,
     }
 }
 

@@ -8,8 +8,9 @@ section! {
         /// Milliseconds between two heartbeats of a leader. Those of all groups that two nodes share
         /// travel in one message.
         heartbeat_interval_ms: u64 = 300, int(10, 10_000);
-        /// Shortest silence in milliseconds after which a follower asks for an election. At least
-        /// twice the heartbeat interval, so that one late heartbeat starts nothing.
+        /// Shortest silence in milliseconds after which a follower asks for an election; the one that is next in
+        /// line asks up to a quarter of a heartbeat interval earlier. At least twice the heartbeat interval, so that
+        /// one late heartbeat starts nothing.
         election_timeout_min_ms: u64 = 700, int(50, 60_000);
         /// Longest such silence. Each voter draws its own from a part of the span between the two.
         election_timeout_max_ms: u64 = 950, int(60, 120_000);
