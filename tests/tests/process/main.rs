@@ -25,6 +25,7 @@ mod pauses;
 mod placement;
 mod power;
 mod repeats;
+mod restarts;
 mod runs;
 mod scaling;
 mod secrets;
