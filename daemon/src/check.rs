@@ -13,6 +13,7 @@ use bravo_cluster::transport::tls::{
 };
 use bravo_common::config::{Config, ConfigError};
 use bravo_services::artifacts::cold::Tier;
+use bravo_services::backup::archive::Target;
 use bravo_services::scaling;
 use bravo_services::schedules::calendar::Calendar;
 
@@ -97,6 +98,7 @@ fn refused_files(config: &Config) -> Vec<ConfigError> {
         tls.public_cert.as_ref().map(|cert| must_be_of_a_server(cert).context("tls.public_cert")),
         // A folder is made at the start; whether it can be was looked at.
         config.cold.bucket.as_ref().map(|_| Tier::open(&config.cold, &config.node.data_dir).map(drop)),
+        Some(Target::of(&config.backup).map(drop)),
         Some(Calendar::open(&config.schedules).map(drop)),
         Some(scaling::must_be_built_in(config)),
     ];

@@ -12,6 +12,7 @@
 //!  bravo-common     configuration, telemetry, background tasks
 //! ```
 
+pub mod backup;
 pub mod check;
 pub mod dev;
 pub mod node;

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use bravo_cluster::protocol::version;
 use bravo_common::config::Config;
 use bravo_common::telemetry::say_end;
-use bravo_daemon::{check, dev, recover, run, setup};
+use bravo_daemon::{backup, check, dev, recover, run, setup};
 use bravo_model::rules;
 use bravo_storage::identity::{FORMAT, OLDEST_FORMAT};
 use clap::{Parser, Subcommand};
@@ -43,6 +43,11 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Reads a continuous backup: lists the times that it can restore, or makes a backup as of one of them.
+    ///
+    /// No node is needed, and the target stays as it is. Exit codes: 0 done, 1 failed, 2 bad usage, 4 done but for
+    /// artifacts that are missing.
+    Backup(backup::Options),
     /// Validates a configuration file and prints every error with its key.
     Check {
         /// The configuration file.
@@ -69,6 +74,7 @@ fn main() -> ExitCode {
         Err(error) => return finish(Err(error)),
     };
     match (args.command, config) {
+        (Some(Command::Backup(options)), _) => backup::run(options).unwrap_or_else(|error| finish(Err(error))),
         (Some(Command::Check { config }), _) => check::check(&config),
         (Some(Command::Dev(options)), _) => finish(block_on(0, dev::run(options))),
         (Some(Command::Recover(options)), _) => recover::recover(options).unwrap_or_else(|error| finish(Err(error))),
@@ -84,8 +90,8 @@ fn main() -> ExitCode {
         },
         (None, None) => {
             eprintln!(
-                "bravod: --config FILE or --data-dir DIR is needed (or a command: check, dev, recover, scaling-controller; \
-                 see --help)"
+                "bravod: --config FILE or --data-dir DIR is needed (or a command: backup, check, dev, recover, \
+                 scaling-controller; see --help)"
             );
             ExitCode::from(2)
         }

@@ -7,6 +7,7 @@ use bravo_cluster::Cluster;
 use bravo_cluster::start::{Arrival, ClusterNode};
 use bravo_common::config::Config;
 use bravo_services::artifacts::Places;
+use bravo_services::backup::archive::Target;
 use bravo_services::schedules::calendar::Calendar;
 use bravo_services::{Services, Sources, scaling};
 use bravo_storage::identity::DataDir;
@@ -35,12 +36,13 @@ impl Node {
     async fn open(config: &Config) -> anyhow::Result<Self> {
         scaling::must_be_built_in(config)?;
         let calendar = Calendar::open(&config.schedules)?;
+        let archive = Target::of(&config.backup)?;
         let data = DataDir::open(&config.node.data_dir)?;
         let arrival = Arrival::new(config, &data).await?;
         let places = Places::open(config, &data).await?;
         let (part, effects) = ClusterNode::recover(arrival, config, &data).await?;
         let (upgrade, feed) = (part.upgrade.clone(), part.feed.clone());
-        let sources = Sources { upgrade, places, calendar, feed, effects };
+        let sources = Sources { upgrade, places, archive, calendar, feed, effects };
         let services = Services::start(&part.cluster, config, data.path(), sources);
         part.enter(config, &data).await?;
         Ok(Self { cluster: part.cluster.clone(), services, part, _data: data })

@@ -108,9 +108,28 @@ groups:
           runbook_url: docs/monitoring.md#bravocertificateexpires
       # The node that gave the last backup may be down or replaced, so what it said before counts too.
       - alert: BravoBackupTooOld
-        expr: time() - max by (job) (max_over_time(bravo_backup_completed_seconds[26h])) > 26 * 3600
+        expr: >-
+          time() - max by (job) (max_over_time(bravo_backup_completed_seconds[26h])) > 26 * 3600
+          unless max by (job) (bravo_backup_continuous) == 1
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: There was no complete backup for 26 hours
           runbook_url: docs/monitoring.md#bravobackuptooold
+      - alert: BravoContinuousBackupBehind
+        expr: >-
+          time() - max by (job) (bravo_backup_restorable_seconds) > 600
+          and max by (job) (bravo_backup_continuous) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup cannot restore the last 10 minutes
+          runbook_url: docs/monitoring.md#bravocontinuousbackupbehind
+      - alert: BravoContinuousBackupIncomplete
+        expr: >-
+          sum by (job) (increase(bravo_backup_gaps_total[1h])) > 0
+          or sum by (job) (increase(bravo_backup_chunks_missed_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup has a gap, or lacks artifacts
+          runbook_url: docs/monitoring.md#bravocontinuousbackupincomplete

@@ -262,3 +262,53 @@ tests:
             exp_annotations:
               summary: There was no complete backup for 26 hours
               runbook_url: docs/monitoring.md#bravobackuptooold
+
+  - name: a continuous backup stands still for half an hour, and a cluster without one is left alone
+    interval: 1m
+    input_series:
+      - { series: 'bravo_backup_continuous{job="bravo",instance="a"}', values: 1x100 }
+      - { series: 'bravo_backup_restorable_seconds{job="bravo",instance="a"}', values: 0+60x30 1800x69 }
+      - { series: 'bravo_backup_restorable_seconds{job="bravo",instance="b"}', values: 0x59 3600+60x40 }
+      - { series: 'bravo_backup_continuous{job="other",instance="c"}', values: 0x100 }
+      - { series: 'bravo_backup_restorable_seconds{job="other",instance="c"}', values: 0x100 }
+    alert_rule_test:
+      - { alertname: BravoContinuousBackupBehind, eval_time: 45m, exp_alerts: [] }
+      - { alertname: BravoContinuousBackupBehind, eval_time: 62m, exp_alerts: [] }
+      - alertname: BravoContinuousBackupBehind
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: bravo }
+            exp_annotations:
+              summary: The continuous backup cannot restore the last 10 minutes
+              runbook_url: docs/monitoring.md#bravocontinuousbackupbehind
+
+  - name: a cluster with a continuous backup needs no other
+    interval: 1m
+    input_series:
+      - { series: 'bravo_backup_continuous{job="bravo",instance="a"}', values: 1x1700 }
+      - { series: 'bravo_backup_completed_seconds{job="bravo",instance="a"}', values: 0x1700 }
+    alert_rule_test:
+      - { alertname: BravoBackupTooOld, eval_time: 28h, exp_alerts: [] }
+
+  - name: a gap in the continuous backup is told for an hour, and so are chunks that it lacks
+    interval: 1m
+    input_series:
+      - { series: 'bravo_backup_gaps_total{job="bravo",instance="a"}', values: 0x10 1x150 }
+      - { series: 'bravo_backup_chunks_missed_total{job="bravo",instance="a"}', values: 0x100 3x60 }
+    alert_rule_test:
+      - { alertname: BravoContinuousBackupIncomplete, eval_time: 9m, exp_alerts: [] }
+      - { alertname: BravoContinuousBackupIncomplete, eval_time: 80m, exp_alerts: [] }
+      - alertname: BravoContinuousBackupIncomplete
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: bravo }
+            exp_annotations:
+              summary: The continuous backup has a gap, or lacks artifacts
+              runbook_url: docs/monitoring.md#bravocontinuousbackupincomplete
+      - alertname: BravoContinuousBackupIncomplete
+        eval_time: 110m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: bravo }
+            exp_annotations:
+              summary: The continuous backup has a gap, or lacks artifacts
+              runbook_url: docs/monitoring.md#bravocontinuousbackupincomplete

@@ -23,12 +23,14 @@ pub struct DiskSpace {
     snapshots: PathBuf,
     reserve: u64,
     is_low: AtomicBool,
+    is_tight: AtomicBool,
 }
 
 impl DiskSpace {
     /// Of the disk that holds these folders, so many bytes are to stay free.
     pub(crate) fn new(data: &Path, snapshots: &Path, reserve: u64) -> Arc<Self> {
-        let this = Self { data: data.into(), snapshots: snapshots.into(), reserve, is_low: AtomicBool::new(false) };
+        let (is_low, is_tight) = Default::default();
+        let this = Self { data: data.into(), snapshots: snapshots.into(), reserve, is_low, is_tight };
         this.look();
         Arc::new(this)
     }
@@ -36,6 +38,11 @@ impl DiskSpace {
     /// Whether less than the reserve is free.
     pub(crate) fn is_low(&self) -> bool {
         self.is_low.load(Ordering::Relaxed)
+    }
+
+    /// Whether the reserve is nearly reached: what is only nice to have must give way before jobs are refused.
+    pub(crate) fn is_tight(&self) -> bool {
+        self.is_tight.load(Ordering::Relaxed)
     }
 
     /// Whether a leader's snapshot may take so many bytes. It may lead to less log, and so make room itself; half of the reserve
@@ -72,6 +79,7 @@ impl DiskSpace {
         let groups = files(&self.snapshots).map(|group| files(&group.path()).filter_map(bytes).sum());
         let needed = space.reserve(self.reserve, 8).saturating_add(groups.max().unwrap_or_default());
         let is_low = space.free < needed;
+        self.is_tight.store(space.free < needed.saturating_add(space.reserve(self.reserve, 8)), Ordering::Relaxed);
         let has_changed = self.is_low.swap(is_low, Ordering::Relaxed) != is_low;
         DiskSeen { free: space.free, needed, is_low, has_changed }.emit();
     }

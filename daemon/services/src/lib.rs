@@ -73,6 +73,8 @@ pub struct Sources {
     pub upgrade: Arc<Upgrade>,
     /// Where it has its artifacts.
     pub places: artifacts::Places,
+    /// Where its continuous backup goes.
+    pub archive: Option<backup::archive::Target>,
     /// When schedules tick.
     pub calendar: Calendar,
     /// What happens on its replicas.
@@ -84,10 +86,10 @@ pub struct Sources {
 impl Services {
     /// Starts all of them. They end with the cluster's tasks.
     pub fn start(cluster: &Arc<Cluster>, config: &Config, data_dir: &Path, from: Sources) -> Self {
-        let Sources { upgrade, places, calendar, feed, effects } = from;
+        let Sources { upgrade, places, archive, calendar, feed, effects } = from;
         let dispatch = Dispatch::start(cluster, config.balancing.clone());
         let artifacts = Artifacts::start(cluster, places, &config.artifacts);
-        let backups = Backups::new(&artifacts, data_dir);
+        let backups = Backups::start(&artifacts, data_dir, archive);
         let schedules = Schedules::start(cluster, calendar);
         let scaling = Scaling::start(cluster, config);
         #[cfg(feature = "kubernetes")]

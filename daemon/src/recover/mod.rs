@@ -9,7 +9,7 @@
 mod disk;
 mod files;
 mod folder;
-mod out;
+pub(crate) mod out;
 mod report;
 
 use std::io::Write;
@@ -31,12 +31,12 @@ use bravo_storage::state::{Engines, Frozen};
 use self::disk::Untouched;
 use self::files::Files;
 use self::folder::NewFolder;
-use self::out::Out;
+use self::out::{BackupFile, Out};
 use self::report::{GroupReport, Report};
 use crate::setup;
 
 /// Exit code where all was made but for artifacts that are missing; `bravo` has the same.
-const INCOMPLETE: u8 = 4;
+pub(crate) const INCOMPLETE: u8 = 4;
 /// Trees of new states stand behind those of the old ones.
 const NEW_TREES: u32 = 1 << 20;
 
@@ -64,7 +64,7 @@ pub struct Options {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Format {
+pub(crate) enum Format {
     /// For people
     Table,
     /// For programs
@@ -99,7 +99,7 @@ fn run(options: Options) -> anyhow::Result<Report> {
     let out = match (&backup, &into) {
         (Some(file), _) => {
             let (rules, at) = (Identity::rules(data.path())?, newest_stamp(&log, identity.partitions)?);
-            Out::backup(file, &identity, rules, at)?
+            Out::Backup(BackupFile::begin(file, &identity.cluster, u16::try_from(identity.partitions)?, rules, at)?)
         }
         (_, Some(folder)) => Out::Folder(Box::new(NewFolder::begin(folder, &identity, paused)?)),
         _ => Out::Nothing,

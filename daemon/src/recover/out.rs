@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use bravo_model::Time;
 use bravo_services::backup::{Chunk, Writer};
-use bravo_storage::identity::Identity;
 use bytes::Bytes;
 use tempfile::NamedTempFile;
 
@@ -19,20 +18,29 @@ pub(super) enum Out {
 }
 
 /// A backup that gets its name when it is whole.
-pub(super) struct BackupFile {
-    pub(super) writer: Writer<BufWriter<NamedTempFile>>,
+pub(crate) struct BackupFile {
+    pub(crate) writer: Writer<BufWriter<NamedTempFile>>,
     path: PathBuf,
 }
 
-impl Out {
+impl BackupFile {
     /// Begins a backup as of a time, of rows by these rules at most.
-    pub(super) fn backup(path: &Path, of: &Identity, rules: u32, at: Time) -> anyhow::Result<Self> {
+    pub(crate) fn begin(path: &Path, cluster: &str, partitions: u16, rules: u32, at: Time) -> anyhow::Result<Self> {
         anyhow::ensure!(!path.exists(), "{} is there already", path.display());
         let file = BufWriter::new(NamedTempFile::new_in(folder_of(path))?);
-        let writer = Writer::begin(file, &of.cluster, u16::try_from(of.partitions)?, rules, at)?;
-        Ok(Self::Backup(BackupFile { writer, path: path.to_owned() }))
+        Ok(Self { writer: Writer::begin(file, cluster, partitions, rules, at)?, path: path.to_owned() })
     }
 
+    /// All of it is there.
+    pub(crate) fn end(self) -> anyhow::Result<()> {
+        let file = self.writer.end()?.into_inner().map_err(|error| error.into_error())?;
+        file.as_file().sync_all()?;
+        file.persist_noclobber(&self.path).with_context(|| self.path.display().to_string())?;
+        Ok(())
+    }
+}
+
+impl Out {
     pub(super) fn put_chunk(&mut self, chunk: Chunk, form: Bytes) -> anyhow::Result<()> {
         match self {
             Self::Nothing => Ok(()),
@@ -46,17 +54,12 @@ impl Out {
         match self {
             Self::Nothing => Ok(()),
             Self::Folder(folder) => folder.end(),
-            Self::Backup(BackupFile { writer, path }) => {
-                let file = writer.end()?.into_inner().map_err(|error| error.into_error())?;
-                file.as_file().sync_all()?;
-                file.persist_noclobber(&path).with_context(|| path.display().to_string())?;
-                Ok(())
-            }
+            Self::Backup(file) => file.end(),
         }
     }
 }
 
 /// Where a file or folder is, or will be.
-pub(super) fn folder_of(path: &Path) -> &Path {
+pub(crate) fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

@@ -6,6 +6,7 @@ mod admission;
 mod artifacts;
 mod backup;
 mod balancing;
+mod continuous;
 mod events;
 mod failures;
 mod grpc;

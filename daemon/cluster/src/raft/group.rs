@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bravo_common::ids::{NodeId, group_name};
@@ -41,6 +41,8 @@ pub struct Group {
     pub(super) snapshot_log_bytes: RangeInclusive<u64>,
     pub(super) log: GroupLog,
     pub(super) newest: Newest,
+    /// The last entry that the continuous backup is known to have.
+    pub(super) archived: Arc<AtomicU64>,
 }
 
 /// What a group needs to start.
@@ -87,7 +89,15 @@ impl Group {
         let raft = Raft::new(replica.node, options.raft, network, raft_log, machine);
         let raft = guarded(tasks, replica.group, raft).await?;
         let proposer = Proposer::start(raft.clone(), replica.clone(), options.proposer, tasks);
-        let group = Self { raft, replica, proposer, snapshot_log_bytes: options.snapshot_log_bytes, log, newest };
+        let group = Self {
+            raft,
+            replica,
+            proposer,
+            snapshot_log_bytes: options.snapshot_log_bytes,
+            log,
+            newest,
+            archived: Arc::default(),
+        };
         let name = group_name(group.replica.group);
         tasks.spawn_essential(format!("watching the leader of {name}"), group.clone().follow_leader());
         tasks.spawn_essential(format!("timers of {name}"), group.clone().run_timer());

@@ -100,6 +100,11 @@ impl Machine {
         self.newest.clone()
     }
 
+    /// The last entry that was applied, and the state as of it.
+    pub(super) fn freeze(&self) -> (u64, Frozen) {
+        (self.applied.map_or(0, |id| id.index), self.replica.state.write().freeze())
+    }
+
     /// Whether snapshots are postponed because the disk is full. None is begun meanwhile, since a frozen view that
     /// waits keeps rows from moving to disk.
     fn is_snapshot_put_off(&self) -> bool {

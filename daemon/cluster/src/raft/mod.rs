@@ -23,5 +23,6 @@ pub mod replica;
 mod scrub;
 pub mod spill_order;
 pub mod state;
+pub mod tail;
 mod timer;
 pub(crate) mod voters;

@@ -117,7 +117,7 @@ pub fn newest_stamp(log: &SharedLog, partitions: u32) -> anyhow::Result<Time> {
 }
 
 /// Applies an entry; answers how many commands it has.
-fn put(state: &mut StateStore, group: GroupId, index: u64, batch: &Batch) -> anyhow::Result<u64> {
+pub fn put(state: &mut StateStore, group: GroupId, index: u64, batch: &Batch) -> anyhow::Result<u64> {
     let entry =
         batch.decode().with_context(|| format!("{}: the format of entry {index} is unknown", group_name(group)))?;
     let bytes = state.bytes();

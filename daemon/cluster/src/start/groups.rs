@@ -13,6 +13,7 @@ use openraft::SnapshotPolicy;
 
 use super::disk::{Disk, cache_asked};
 use crate::events::Feed;
+use crate::free_log::ENTRIES_KEPT;
 use crate::heal::Healing;
 use crate::raft::effects::Effects;
 use crate::raft::group::{Group, GroupOptions};
@@ -23,8 +24,6 @@ use crate::raft::replica::Replica;
 use crate::raft::spill_order;
 use crate::transport::Transport;
 
-/// Entries behind a snapshot that are kept for followers that are a little behind.
-const ENTRIES_KEPT: u64 = 512;
 /// Groups that recover at a time: that is bound by the processor.
 const RECOVERING_MAX: usize = 2;
 
@@ -127,7 +126,8 @@ fn raft_config(config: &Config) -> anyhow::Result<openraft::Config> {
         quorum_loss_probe_interval: Some(2 * raft.election_timeout_max_ms),
         // The node decides by bytes when a snapshot is due; see `raft::maintenance`.
         snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: ENTRIES_KEPT,
+        // With a continuous backup `free_log` says what may go.
+        max_in_snapshot_log_to_keep: if config.backup.is_on() { u64::MAX } else { ENTRIES_KEPT },
         purge_batch_size: ENTRIES_KEPT,
         replication_lag_threshold: u64::MAX,
         max_payload_entries: 64,

@@ -112,6 +112,15 @@ mod tests {
         config.scaling.systemd_bus = Some("a".into());
         config.schedules.timezone_dir = file();
         let (text, path) = (Some("a".to_owned()), Some("a".into()));
+        config.backup = crate::config::Backup {
+            dir: file(),
+            bucket: text.clone(),
+            endpoint: text.clone(),
+            prefix: text.clone(),
+            access_key_id: text.clone(),
+            secret_access_key_file: file(),
+            ..Default::default()
+        };
         config.cold = crate::config::Cold {
             dir: path.clone(),
             bucket: text.clone(),

@@ -73,7 +73,8 @@ impl Config {
         Config::read_text(text, env, folder).finish()
     }
 
-    fn read_text(text: &str, env: impl Iterator<Item = (String, String)>, folder: &Path) -> Reading {
+    /// As `parse`, with all that there is to say.
+    pub fn read_text(text: &str, env: impl Iterator<Item = (String, String)>, folder: &Path) -> Reading {
         let mut table: Table = match text.parse() {
             Ok(table) => table,
             Err(error) => return broken(vec![syntax_error(text, &error)]),
@@ -121,7 +122,8 @@ impl Config {
             public.into_iter().chain(lists).flatten().for_each(anchor);
         }
         let others = [&mut self.auth.admin_key_file, &mut self.cold.dir, &mut self.cold.secret_access_key_file];
-        others.into_iter().flatten().for_each(anchor);
+        let backup = [&mut self.backup.dir, &mut self.backup.secret_access_key_file];
+        others.into_iter().chain(backup).flatten().for_each(anchor);
     }
 }
 

@@ -12,6 +12,7 @@
 
 mod admission;
 mod artifacts;
+mod backup;
 mod balancing;
 mod docs;
 mod edge;
@@ -27,6 +28,7 @@ mod value;
 
 pub use admission::Admission;
 pub use artifacts::{Artifacts, Cold};
+pub use backup::Backup;
 pub use balancing::Balancing;
 pub use docs::reference;
 pub use edge::{
@@ -66,6 +68,8 @@ pub struct Config {
     pub artifacts: Artifacts,
     /// Where old artifacts go.
     pub cold: Cold,
+    /// Continuous backup.
+    pub backup: Backup,
     /// Bounds of the public interface.
     pub limits: Limits,
     /// How many requests a caller may make.
@@ -106,6 +110,7 @@ pub const SECTIONS: &[SectionDoc] = &[
     Storage::DOC,
     Artifacts::DOC,
     Cold::DOC,
+    Backup::DOC,
     Limits::DOC,
     RateLimits::DOC,
     Admission::DOC,

@@ -34,7 +34,8 @@ impl Config {
         self.membership(&mut rule);
         self.addresses(&mut rule);
         self.tls_files(&mut rule);
-        self.cold_tier(&mut rule);
+        store("cold", &self.cold, &mut rule);
+        store("backup", &self.backup.target(), &mut rule);
         if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 
@@ -135,19 +136,6 @@ impl Config {
         none && !self.clustered() && tls.public_cert.is_some()
     }
 
-    fn cold_tier(&self, rule: &mut impl FnMut(&str, Option<String>)) {
-        let cold = &self.cold;
-        let both = cold.dir.is_some() && cold.bucket.is_some();
-        rule("cold.dir", both.then(|| "cannot be given together with cold.bucket".into()));
-        let half = cold.access_key_id.is_some() != cold.secret_access_key_file.is_some();
-        rule("cold.access_key_id", half.then(|| "goes with cold.secret_access_key_file".into()));
-        let strange = |url: &&String| !url.starts_with("http://") && !url.starts_with("https://");
-        rule(
-            "cold.endpoint",
-            cold.endpoint.as_ref().filter(strange).map(|_| "must be an http:// or https:// URL".into()),
-        );
-    }
-
     /// Everything that is wrong with the files and folders that the configuration names.
     pub fn check_files(&self) -> Vec<ConfigError> {
         let mut errors = Vec::new();
@@ -176,6 +164,16 @@ impl Config {
         }
         errors
     }
+}
+
+/// The keys of a section that name a folder or a bucket.
+fn store(section: &str, of: &super::Cold, rule: &mut impl FnMut(&str, Option<String>)) {
+    let both = of.dir.is_some() && of.bucket.is_some();
+    rule(&format!("{section}.dir"), both.then(|| format!("cannot be given together with {section}.bucket")));
+    let half = of.access_key_id.is_some() != of.secret_access_key_file.is_some();
+    rule(&format!("{section}.access_key_id"), half.then(|| format!("goes with {section}.secret_access_key_file")));
+    let strange = of.endpoint.as_ref().is_some_and(|url| !url.starts_with("http://") && !url.starts_with("https://"));
+    rule(&format!("{section}.endpoint"), strange.then(|| "must be an http:// or https:// URL".into()));
 }
 
 fn readable(path: &Path) -> Result<(), String> {

@@ -3,6 +3,7 @@
 //! Events of the hot path stand for a batch, never for a single job, and write no line above `debug`.
 
 mod artifacts;
+mod backup;
 mod damage;
 mod export;
 mod jobs;
@@ -11,6 +12,7 @@ mod requests;
 mod scaling;
 
 pub use artifacts::*;
+pub use backup::*;
 pub use damage::*;
 pub use export::*;
 pub use jobs::*;

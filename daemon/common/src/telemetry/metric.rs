@@ -191,6 +191,19 @@ metrics! {
     /// When this node last gave a backup that lacked nothing, in seconds since 1970; 0: never. It survives restarts. Highest
     /// of the nodes.
     BACKUP_COMPLETED = "bravo_backup_completed_seconds", Gauge, "seconds", [];
+    /// 1 if this node has a target for a continuous backup, else 0.
+    BACKUP_CONTINUOUS = "bravo_backup_continuous", Gauge, "", [];
+    /// The newest time that the continuous backup can restore, in seconds since 1970; 0: none. The leader of meta reads it
+    /// from the target. Highest of the nodes.
+    BACKUP_RESTORABLE = "bravo_backup_restorable_seconds", Gauge, "seconds", [];
+    /// Bytes that this node wrote to the continuous backup.
+    BACKUP_WRITTEN_BYTES = "bravo_backup_written_bytes_total", Counter, "bytes", [];
+    /// Rounds of the continuous backup that failed, and are tried again.
+    BACKUP_FAILURES = "bravo_backup_failures_total", Counter, "rounds", [];
+    /// Gaps in the continuous backup of a partition: times that cannot be restored.
+    BACKUP_GAPS = "bravo_backup_gaps_total", Counter, "gaps", [];
+    /// Chunks of artifacts that the continuous backup left out, since no node could read them.
+    BACKUP_CHUNKS_MISSED = "bravo_backup_chunks_missed_total", Counter, "chunks", [];
     /// What a tier of a cache had, by cache: `payloads` and results that the state does not hold in memory (as
     /// decoded `pages`, as single values in `memory` and on `disk`), `chunks` of artifacts that this node is not to
     /// keep, compiled `templates`, and what `callers` hold and ask about with `If-None-Match` (tier `edge`). A tier

@@ -103,17 +103,21 @@ impl PoolSample<'_> {
     }
 }
 
-/// When this node last gave a complete backup.
+/// How new the backups are.
 #[derive(Debug, Clone, Copy)]
 pub struct BackupSample {
-    /// Milliseconds since 1970; 0: never.
+    /// When this node last gave a complete one; 0: never.
     pub completed_at: Time,
+    /// The newest time that the continuous one can restore, or 0; none if there is no such backup.
+    pub restorable_at: Option<Time>,
 }
 
 impl BackupSample {
-    /// Writes the gauge.
+    /// Writes the gauges.
     pub fn emit(self) {
         gauge!(metric::BACKUP_COMPLETED).set(self.completed_at as f64 / 1_000.0);
+        gauge!(metric::BACKUP_CONTINUOUS).set(f64::from(self.restorable_at.is_some()));
+        gauge!(metric::BACKUP_RESTORABLE).set(self.restorable_at.unwrap_or(0) as f64 / 1_000.0);
     }
 }
 

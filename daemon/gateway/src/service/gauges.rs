@@ -74,7 +74,7 @@ fn refresh(app: &App) {
         jobs,
     }));
     agents(app, type_of);
-    BackupSample { completed_at: app.backups.completed_at() }.emit();
+    BackupSample { completed_at: app.backups.completed_at(), restorable_at: app.backups.restorable_at() }.emit();
 }
 
 fn agents(app: &App, type_of: impl Fn(&Name) -> Name) {

@@ -111,6 +111,11 @@ impl List {
         Ok(left)
     }
 
+    /// All that is noted, from the beginning.
+    pub(super) fn pages(&self) -> Pages {
+        Pages::new(&self.file)
+    }
+
     fn is_empty(&self) -> bool {
         self.file.metadata().is_ok_and(|of| of.len() == 0)
     }
@@ -131,7 +136,7 @@ impl List {
 }
 
 /// The list, page by page.
-struct Pages(Option<Parts<BufReader<Reader>>>);
+pub(super) struct Pages(Option<Parts<BufReader<Reader>>>);
 
 impl Pages {
     fn new(file: &Arc<File>) -> Self {
@@ -139,7 +144,7 @@ impl Pages {
         Self((!is_empty).then(|| Parts::new(BufReader::new(Reader::new(file)))))
     }
 
-    async fn next(&mut self) -> Result<Option<Vec<Chunk>>, Refusal> {
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<Chunk>>, Refusal> {
         let Some(mut parts) = self.0.take() else { return Ok(None) };
         let read = blocking(move || {
             let mut page = Vec::new();
@@ -159,7 +164,7 @@ impl Pages {
 /// A chunk in its form; none if its version was deleted meanwhile. An error: nobody has it now.
 type Fetched = Result<Option<Bytes>, Refusal>;
 
-async fn fetch(artifacts: &Arc<Artifacts>, of: &Chunk) -> Fetched {
+pub(super) async fn fetch(artifacts: &Arc<Artifacts>, of: &Chunk) -> Fetched {
     let hash = of.part.chunk.hash;
     let form = match (of.cold, of.part.shards) {
         (Some(name), _) => return fetch_cold(artifacts, name, of.part).await,

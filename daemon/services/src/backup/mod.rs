@@ -13,6 +13,7 @@
 //! meets half of a state (see [`bravo_model::restore`]). Rows go through the log like all that changes a group, and so
 //! are as safe as any write, and the same on all replicas.
 
+pub mod archive;
 mod chunks;
 mod format;
 mod last;
@@ -35,6 +36,7 @@ use bravo_model::{Code, Refusal, Time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::artifacts::Artifacts;
+use archive::Archiver;
 use last::LastBackup;
 
 pub use format::Chunk;
@@ -54,18 +56,27 @@ pub struct Backups {
     dir: PathBuf,
     turn: Arc<Semaphore>,
     last: LastBackup,
+    /// The continuous backup, if there is one.
+    archiver: Option<Arc<Archiver>>,
 }
 
 impl Backups {
-    /// Backups that wait in `dir` on their way.
-    pub(crate) fn new(artifacts: &Arc<Artifacts>, dir: &Path) -> Arc<Self> {
+    /// Backups that wait in `dir` on their way. Begins the continuous one, if it has a target.
+    pub(crate) fn start(artifacts: &Arc<Artifacts>, dir: &Path, target: Option<archive::Target>) -> Arc<Self> {
+        let archiver = target.map(|target| Archiver::start(artifacts, target, dir));
         let (cluster, artifacts, turn) = (artifacts.cluster.clone(), artifacts.clone(), Arc::new(Semaphore::new(1)));
-        Arc::new(Self { cluster, artifacts, dir: dir.to_owned(), turn, last: LastBackup::read(dir) })
+        Arc::new(Self { cluster, artifacts, dir: dir.to_owned(), turn, last: LastBackup::read(dir), archiver })
     }
 
     /// When this node last gave a backup that lacked nothing; 0: never.
     pub fn completed_at(&self) -> Time {
         self.last.at()
+    }
+
+    /// The newest time that the continuous backup could restore when this node last led meta, or 0; none if there is no
+    /// such backup.
+    pub fn restorable_at(&self) -> Option<Time> {
+        self.archiver.as_ref().map(|archiver| archiver.restorable_at())
     }
 
     fn turn(&self) -> Result<OwnedSemaphorePermit, Refusal> {

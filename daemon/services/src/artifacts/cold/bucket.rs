@@ -28,8 +28,9 @@ const CREDENTIALS: [(&[AmazonS3ConfigKey], &[AmazonS3ConfigKey]); 4] = {
     ]
 };
 
-/// The store of a bucket. It is not asked yet: it may be away now.
+/// The store of the bucket that a section of the configuration names. It is not asked yet: it may be away now.
 pub(super) fn open(
+    section: &str,
     config: &Cold,
     bucket: &str,
     env: impl Iterator<Item = (String, String)>,
@@ -49,12 +50,12 @@ pub(super) fn open(
     builder = match (&config.access_key_id, &config.secret_access_key_file) {
         (Some(id), Some(file)) => {
             let secret = std::fs::read_to_string(file);
-            let secret = secret.with_context(|| format!("cold.secret_access_key_file: {}", file.display()))?;
+            let secret = secret.with_context(|| format!("{section}.secret_access_key_file: {}", file.display()))?;
             builder.with_access_key_id(id).with_secret_access_key(secret.trim())
         }
         _ => proven(builder, env),
     };
-    let store = builder.build().context("cold.bucket")?;
+    let store = builder.build().with_context(|| format!("{section}.bucket"))?;
     Ok(match &config.prefix {
         Some(prefix) => Arc::new(PrefixStore::new(store, prefix.as_str())),
         None => Arc::new(store),

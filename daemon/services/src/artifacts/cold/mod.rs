@@ -29,6 +29,7 @@ use futures_util::future::join_all;
 use name::path_of;
 pub use tier::Tier;
 use tier::Unread;
+pub(crate) use tier::shared;
 pub(crate) use upkeep::start;
 
 use crate::artifacts::{Artifacts, on_disk};

@@ -44,7 +44,7 @@ impl Tier {
     pub fn open(config: &Cold, data_dir: &FilePath) -> anyhow::Result<Self> {
         if let Some(bucket) = &config.bucket {
             return Ok(Self {
-                store: shared(config, bucket)?,
+                store: shared("cold", config, bucket)?,
                 folder: None,
                 archive_class: config.archive_class.clone(),
             });
@@ -103,14 +103,15 @@ impl Tier {
     }
 }
 
+/// The bucket that a section of the configuration names.
 #[cfg(feature = "s3")]
-fn shared(config: &Cold, bucket: &str) -> anyhow::Result<Arc<dyn ObjectStore>> {
-    super::bucket::open(config, bucket, std::env::vars())
+pub(crate) fn shared(section: &str, config: &Cold, bucket: &str) -> anyhow::Result<Arc<dyn ObjectStore>> {
+    super::bucket::open(section, config, bucket, std::env::vars())
 }
 
 #[cfg(not(feature = "s3"))]
-fn shared(_config: &Cold, _bucket: &str) -> anyhow::Result<Arc<dyn ObjectStore>> {
-    anyhow::bail!("cold.bucket: this program was built without S3 (cargo's feature \"s3\")")
+pub(crate) fn shared(section: &str, _config: &Cold, _bucket: &str) -> anyhow::Result<Arc<dyn ObjectStore>> {
+    anyhow::bail!("{section}.bucket: this program was built without S3 (cargo's feature \"s3\")")
 }
 
 /// An object, and when it was written, in seconds since 1970.

@@ -1,0 +1,169 @@
+//! Continuous backup: what its target holds restores any time that it says it does, and no other.
+
+mod faults;
+mod history;
+mod retention;
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bravo_api::Timestamp;
+use bravo_cluster::Cluster;
+use bravo_cluster::raft::replay::empty;
+use bravo_common::config::{Backup, Config};
+use bravo_common::ids::partition_group;
+use bravo_daemon::node::Node;
+use bravo_gateway::Gateway;
+use bravo_model::{JobId, Time, view};
+use bravo_services::backup::archive::{Archive, Target};
+use bravo_storage::state::MemoryEngine;
+use http::{Method, StatusCode};
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::harness::{TELEMETRY, call_at, nodes, own_config, until_ready};
+
+/// A node that can be stopped.
+struct Running {
+    address: SocketAddr,
+    cluster: Arc<Cluster>,
+    node: Node,
+    stop: CancellationToken,
+    served: JoinHandle<()>,
+}
+
+impl Running {
+    async fn start(config: &Config) -> Self {
+        nodes();
+        let node = Node::start(config).await.unwrap();
+        let gateway = Gateway::bind(node.services.clone(), config, TELEMETRY.get().unwrap().clone()).await.unwrap();
+        let (address, stop) = (gateway.address().unwrap(), CancellationToken::new());
+        let run = gateway.run(stop.clone().cancelled_owned(), stop.clone().cancelled_owned());
+        let served = tokio::spawn(async move { run.await.unwrap() });
+        Self { address, cluster: node.cluster.clone(), node, stop, served }
+    }
+
+    /// A cluster of one node and one partition, with a continuous backup.
+    async fn alone(target: &Path, set: impl FnOnce(&mut Config)) -> Self {
+        let mut config = own_config();
+        back_up(&mut config, target, 1);
+        set(&mut config);
+        let running = Self::start(&config).await;
+        until_ready(&[running.address]).await;
+        running
+    }
+
+    /// Stops without handing anything over.
+    async fn stop(self) {
+        self.stop.cancel();
+        self.served.await.unwrap();
+        self.node.stop(Duration::ZERO).await;
+    }
+
+    async fn enqueue(&self) -> JobId {
+        let job = json!({"queue": "mail"}).to_string();
+        id_of(&call_at(self.address, Method::POST, "/api/v1/jobs", &[], job).await.ok())
+    }
+
+    async fn put_artifact(&self, path: &str) {
+        let (text, path) = ([("content-type", "text/plain")], format!("/api/v1/artifacts/shop/{path}"));
+        assert_eq!(call_at(self.address, Method::PUT, &path, &text, content(&path)).await.status, StatusCode::CREATED);
+    }
+
+    /// Whether it has what [`Running::put_artifact`] put.
+    async fn has_artifact(&self, path: &str) -> bool {
+        let path = format!("/api/v1/artifacts/shop/{path}");
+        call_at(self.address, Method::GET, &path, &[], "").await.text == content(&path)
+    }
+
+    async fn restore(&self, file: &Path) {
+        let (octets, backup) = ([("content-type", "application/octet-stream")], std::fs::read(file).unwrap());
+        call_at(self.address, Method::POST, "/api/v1/restore", &octets, backup).await.ok();
+    }
+
+    /// Waits until the backup in a folder has all that was done so far; answers a time that restores just that.
+    async fn shipped(&self, target: &Path) -> Time {
+        let at = clocks(&self.cluster).max().unwrap() + SLACK_MS;
+        let has = async || open(target).await.is_ok_and(|archive| archive.newest().is_ok_and(|newest| newest > at));
+        until("the backup to catch up", has).await;
+        at
+    }
+
+    async fn metric(&self, name: &str) -> f64 {
+        crate::metrics::series(self.address, &format!("{name} ")).await[0].split_once(' ').unwrap().1.parse().unwrap()
+    }
+}
+
+/// A leader's clock may be set back by so much when it is ahead of the wall clocks.
+const SLACK_MS: Time = 20;
+
+fn back_up(config: &mut Config, target: &Path, partitions: u32) {
+    config.cluster.partitions = partitions;
+    config.storage.log_segment_bytes = 16 << 20;
+    config.backup = Backup { dir: Some(target.to_owned()), interval_ms: 100, ..Backup::default() };
+}
+
+/// What the clocks of a node's groups show.
+fn clocks(cluster: &Cluster) -> impl Iterator<Item = Time> {
+    cluster.groups().iter().map(|group| group.replica.clock.now())
+}
+
+/// Too long to be kept in the log.
+fn content(path: &str) -> String {
+    path.repeat(20_000)
+}
+
+fn id_of(answer: &Value) -> JobId {
+    answer["jobs"][0]["id"].as_str().unwrap().parse().unwrap()
+}
+
+async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(90);
+    while !is_so().await {
+        assert!(Instant::now() < deadline, "waited in vain for {what}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+async fn open(target: &Path) -> anyhow::Result<Archive> {
+    Archive::open(&Target::of(&Backup { dir: Some(target.to_owned()), ..Backup::default() })?.unwrap()).await
+}
+
+/// Which of these jobs there are at a time.
+async fn found(archive: &Archive, at: Time, jobs: &[JobId]) -> Vec<bool> {
+    let mut states = Vec::new();
+    for group in (0..archive.owner().partitions).map(partition_group) {
+        states.push(archive.state_at(group, at, empty(Arc::new(MemoryEngine::new()), 1 << 30)).await.unwrap());
+    }
+    jobs.iter().map(|id| view::job(&states[usize::from(id.partition)], id.seq).is_some()).collect()
+}
+
+/// Runs `bravod backup`.
+async fn bravod(target: &Path, words: &[&str]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_bravod"));
+    command.arg("backup").args(words).arg("--dir").arg(target);
+    tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
+}
+
+/// Makes a backup beside the target, in place of the last one: its file, or the exit code and all that was said.
+async fn extract(target: &Path, at: Option<Time>) -> Result<PathBuf, (i32, String)> {
+    let (file, at) = (target.with_extension("backup"), at.map(|at| format!("--at={}", Timestamp(at))));
+    let _ = std::fs::remove_file(&file);
+    let words: Vec<&str> = ["extract", file.to_str().unwrap()].into_iter().chain(at.as_deref()).collect();
+    let Output { status, stdout, stderr } = bravod(target, &words).await;
+    assert_eq!(file.exists(), matches!(status.code(), Some(0 | 4)), "a file is whole, or not there");
+    let said = String::from_utf8([stdout, stderr].concat()).unwrap();
+    if status.success() { Ok(file) } else { Err((status.code().unwrap(), said)) }
+}
+
+/// The files in a folder of the target, in order.
+fn files(target: &Path, folder: &str) -> Vec<PathBuf> {
+    let mut files: Vec<_> = std::fs::read_dir(target.join(folder)).unwrap().map(|file| file.unwrap().path()).collect();
+    files.retain(|file| !file.to_str().unwrap().contains('#'));
+    files.sort();
+    files
+}
