@@ -157,7 +157,9 @@ async fn neither_another_cluster_nor_an_old_copy_of_the_same_one_writes_to_a_tar
     let all = || (fs::read(target.join("0/head")).unwrap(), files(&target, "0/log"), files(&target, "0/snapshots"));
     let before = all();
     for data in [copy, dir.path().join("other")] {
-        let node = start(&data).await;
+        let set =
+            |config: &mut Config| (config.node.data_dir, config.backup.snapshot_interval_ms) = (data.clone(), 1_000);
+        let node = Running::alone(&target, set).await;
         for _ in 0..10 {
             node.enqueue().await;
             tokio::time::sleep(Duration::from_millis(100)).await;

@@ -1,7 +1,5 @@
 //! Restores against what callers were told.
 
-use bravo_daemon::dev;
-
 use super::*;
 
 /// An enqueue that was acknowledged: the earliest time of any clock before it, and the latest after it.
@@ -46,12 +44,16 @@ async fn lead(node: &Running) {
 async fn each_time_has_all_that_was_acknowledged_before_and_nothing_sent_after_though_leaders_change() {
     let dir = tempfile::tempdir().unwrap();
     let (target, mut nodes) = (dir.path().join("target"), Vec::new());
-    for mut config in dev::configs(dir.path(), 3, 19_000 + (std::process::id() % 30) as u16 * 30).unwrap() {
+    for mut config in dev::configs(dir.path(), 3, base_port()).unwrap() {
         back_up(&mut config, &target, 2);
         config.backup.snapshot_interval_ms = 2_000;
+        // Leaders change when the test says so, also on a busy machine.
+        (config.raft.election_timeout_min_ms, config.raft.election_timeout_max_ms) = (2_000, 3_000);
         nodes.push(Running::start(&config).await);
     }
-    until_ready(&nodes.iter().map(|node| node.address).collect::<Vec<_>>()).await;
+    for node in &nodes {
+        node.ready().await;
+    }
     let first = nodes[0].shipped(&target).await;
     let (clusters, stop) = (nodes.iter().map(|node| node.cluster.clone()).collect(), CancellationToken::new());
     let writer = tokio::spawn(write(nodes[0].address, clusters, stop.clone()));

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use bravo_api::Timestamp;
@@ -15,6 +16,8 @@ use bravo_cluster::Cluster;
 use bravo_cluster::raft::replay::empty;
 use bravo_common::config::{Backup, Config};
 use bravo_common::ids::partition_group;
+use bravo_common::telemetry::Telemetry;
+use bravo_daemon::dev;
 use bravo_daemon::node::Node;
 use bravo_gateway::Gateway;
 use bravo_model::{JobId, Time, view};
@@ -25,7 +28,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::harness::{TELEMETRY, call_at, nodes, own_config, until_ready};
+use crate::harness::{TELEMETRY, call_at};
 
 /// A node that can be stopped.
 struct Running {
@@ -38,9 +41,9 @@ struct Running {
 
 impl Running {
     async fn start(config: &Config) -> Self {
-        nodes();
+        let telemetry = TELEMETRY.get_or_init(|| Telemetry::init(config).unwrap()).clone();
         let node = Node::start(config).await.unwrap();
-        let gateway = Gateway::bind(node.services.clone(), config, TELEMETRY.get().unwrap().clone()).await.unwrap();
+        let gateway = Gateway::bind(node.services.clone(), config, telemetry).await.unwrap();
         let (address, stop) = (gateway.address().unwrap(), CancellationToken::new());
         let run = gateway.run(stop.clone().cancelled_owned(), stop.clone().cancelled_owned());
         let served = tokio::spawn(async move { run.await.unwrap() });
@@ -49,12 +52,19 @@ impl Running {
 
     /// A cluster of one node and one partition, with a continuous backup.
     async fn alone(target: &Path, set: impl FnOnce(&mut Config)) -> Self {
-        let mut config = own_config();
+        static NEXT: AtomicU16 = AtomicU16::new(0);
+        let port = base_port() + 30 + 2 * NEXT.fetch_add(1, Ordering::Relaxed);
+        let mut config = dev::configs(&target.with_file_name(port.to_string()), 1, port).unwrap().remove(0);
         back_up(&mut config, target, 1);
         set(&mut config);
         let running = Self::start(&config).await;
-        until_ready(&[running.address]).await;
+        running.ready().await;
         running
+    }
+
+    async fn ready(&self) {
+        let is_ready = async || call_at(self.address, Method::GET, "/ready", &[], "").await.status == StatusCode::OK;
+        until("a node to be ready", is_ready).await;
     }
 
     /// Stops without handing anything over.
@@ -62,6 +72,8 @@ impl Running {
         self.stop.cancel();
         self.served.await.unwrap();
         self.node.stop(Duration::ZERO).await;
+        // A file that was on its way to the target still arrives.
+        tokio::time::sleep(Duration::from_millis(200)).await;
     }
 
     async fn enqueue(&self) -> JobId {
@@ -88,9 +100,15 @@ impl Running {
     /// Waits until the backup in a folder has all that was done so far; answers a time that restores just that.
     async fn shipped(&self, target: &Path) -> Time {
         let at = clocks(&self.cluster).max().unwrap() + SLACK_MS;
-        let has = async || open(target).await.is_ok_and(|archive| archive.newest().is_ok_and(|newest| newest > at));
+        let mut from = 0;
+        let has = async || {
+            let Ok(archive) = open(target).await else { return false };
+            from = archive.spans().last().map_or(0, |span| span.from);
+            archive.newest().is_ok_and(|newest| newest > at)
+        };
         until("the backup to catch up", has).await;
-        at
+        // A first snapshot may be newer, by what a cluster does by itself.
+        at.max(from)
     }
 
     async fn metric(&self, name: &str) -> f64 {
@@ -100,6 +118,11 @@ impl Running {
 
 /// A leader's clock may be set back by so much when it is ahead of the wall clocks.
 const SLACK_MS: Time = 20;
+
+/// Ports of these tests begin here: thirty for a cluster of three, then two for each node that is alone.
+fn base_port() -> u16 {
+    18_000 + (std::process::id() % 25) as u16 * 70
+}
 
 fn back_up(config: &mut Config, target: &Path, partitions: u32) {
     config.cluster.partitions = partitions;

@@ -83,7 +83,7 @@ impl Archived {
     }
 
     /// Refuses to go on from a head of another history, which there is after all data folders were put back from copies.
-    async fn must_be_ours(&self, head: Head, committed: Committed) -> anyhow::Result<Head> {
+    pub(super) async fn must_be_ours(&self, head: Head, committed: Committed) -> anyhow::Result<Head> {
         let is_ours = head.index <= committed.index
             && self.fingerprint(head.index).await?.zip(head.fingerprint).is_none_or(|(here, there)| here == there);
         ensure!(

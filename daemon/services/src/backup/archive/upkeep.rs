@@ -35,9 +35,13 @@ pub(super) async fn run(of: Arc<Archived>) {
 impl Archived {
     async fn keep_up(&self) -> anyhow::Result<()> {
         let (id, config) = (self.group.replica.group, &self.archiver.target.config);
-        let Some(now) = self.group.committed().await.map(|committed| committed.at) else { return Ok(()) };
+        if !self.group.replica.is_leader() {
+            return Ok(());
+        }
         let Some(files) = self.archiver.files().await? else { return Ok(()) };
         let Some(head) = files.head(id).await? else { return Ok(()) };
+        let Some(committed) = self.group.committed().await else { return Ok(()) };
+        let (head, now) = (self.must_be_ours(head, committed).await?, committed.at);
         let catalog = Catalog::list(&files, id, Some(head)).await?;
         let newest = catalog.chain_for(Time::MAX);
         let whole = newest.as_ref().filter(|chain| chain.last >= head.index);
