@@ -40,8 +40,11 @@ impl Group {
         Some(Committed { index: self.replica.applied(), at })
     }
 
-    /// The state, and exactly the last entry in it; none if the group has stopped.
+    /// The state, and exactly the last entry in it; none if the group has stopped, or its rows here may be wrong.
     pub async fn freeze(&self) -> Option<(u64, Frozen)> {
+        if self.replica.is_set_aside() {
+            return None;
+        }
         self.raft.with_state_machine(|machine| Box::pin(std::future::ready(machine.freeze()))).await.ok()
     }
 

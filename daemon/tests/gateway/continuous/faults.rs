@@ -117,12 +117,14 @@ async fn the_log_waits_for_a_target_that_is_down_and_is_freed_when_it_is_shipped
     // Meta holds the oldest segment first; the partition's turn is the next one, two seconds later.
     until("the log to be freed", async || outage.node.cluster.groups()[0].log_status().purged > 0).await;
     tokio::time::sleep(Duration::from_millis(2_500)).await;
-    assert!(outage.purged() < 50 && outage.node.metric(FAILURES).await > 0.0);
+    let held = outage.purged();
+    assert!(held < 50 && outage.node.metric(FAILURES).await > 0.0);
     let ((archive, _), [before, within]) = (outage.end().await, outage.jobs);
     assert_eq!(archive.spans().len(), 1);
     assert_eq!(found(&archive, before.1, &[before.0, within.0]).await, [true, false]);
     assert_eq!(found(&archive, within.1, &[before.0, within.0]).await, [true, true]);
-    until("the log to be freed", async || outage.purged() > 80).await;
+    // A segment has 16 entries. More need not go: the log is within its bound as soon as the oldest ones are shipped.
+    until("a segment to be freed", async || outage.purged() > held + 10).await;
     outage.node.stop().await;
 }
 

@@ -35,7 +35,7 @@ struct Staged {
 }
 
 impl Archived {
-    /// Writes one; none if this node does not lead any more, or the group is being restored.
+    /// Writes one; none if this node does not lead any more, or its replica is being repaired or restored.
     pub(super) async fn put_snapshot(&self, files: &Files) -> anyhow::Result<Option<Snapshot>> {
         let _turn = self.archiver.turn.lock().await;
         let Some(committed) = self.group.committed().await else { return Ok(None) };
