@@ -40,7 +40,9 @@ const CALLS: [Call; 27] = [
     },
     |body| put::<json::QueueConfigBody>(body)?.into_model().map(stored),
     |body| put::<json::LifecycleBody>(body)?.into_rules().map(stored),
-    |body| Ok(put::<json::QuotaBody>(body)?.into_model(Name::parse("project", "shop")?)).map(stored),
+    |body| {
+        put::<json::QuotaBody>(body).and_then(|quota| Ok(quota.into_model(Name::parse("project", "shop")?))).map(stored)
+    },
     |body| put::<json::ScheduleBody>(body)?.into_message("nightly".into()).map(drop),
     |body| {
         let policy = put::<json::ScalingBody>(body)?.into_message("agent".into()).policy;

@@ -37,6 +37,7 @@ pub(crate) struct Plan {
     /// The longest time between two faults.
     pub(crate) lull_ms: u64,
     pub(crate) change: Option<Change>,
+    has_backup: bool,
     pub(crate) has_batches: bool,
     pub(crate) has_workflows: bool,
     pub(crate) has_runs: bool,
@@ -67,6 +68,7 @@ impl Plan {
             faults,
             lull_ms: one_of(&[1_000, 2_000, 4_000]),
             change: chance(0.4).then(|| one_of(&Change::ALL)),
+            has_backup: chance(0.25),
             has_batches: chance(0.3),
             has_workflows: chance(0.4),
             has_runs: chance(0.4),
@@ -92,6 +94,8 @@ impl Plan {
         config.storage.cache_disk_bytes = 0;
         config.artifacts.cache_disk_bytes = 0;
         config.artifacts.heal_interval_ms = 2_000;
+        config.backup.dir = self.has_backup.then(|| "backup".into());
+        (config.backup.interval_ms, config.backup.snapshot_interval_ms) = (1_000, 8_000);
         config.shutdown.drain_ms = 1_000;
         config
     }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::api::{PATIENCE, text};
 use super::fence::Fence;
-use super::{Api, Crew};
+use super::{Api, Crew, restore};
 use crate::cluster::public;
 use crate::plan::{between, chance, rest};
 use crate::verdict::{broken, count, note};
@@ -171,6 +171,12 @@ impl Jobs {
                 Some(0) => broken("more jobs than calls", format_args!("{id} ({})", job.tag)),
                 calls => calls.into_iter().for_each(|calls| *calls -= 1),
             }
+        }
+        let backup = self.api.cluster.plan.config().backup;
+        if backup.is_on()
+            && let Err(error) = restore::judge(&backup, &self.recorder.history).await
+        {
+            broken("the backup cannot be restored", format_args!("{error:#}"));
         }
         if self.recorder.history.acked() < ACKED_MIN {
             broken("too little was done", format_args!("{} acks", self.recorder.history.acked()));

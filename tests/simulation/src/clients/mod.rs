@@ -5,6 +5,7 @@ mod artifacts;
 mod batches;
 mod fence;
 mod jobs;
+mod restore;
 mod runs;
 mod schedule;
 mod workflows;
