@@ -76,12 +76,17 @@ async fn each_time_has_all_that_was_acknowledged_before_and_nothing_sent_after_t
     let last = nodes[0].shipped(&target).await;
     let is_told = async |node: &Running| node.metric("bravo_backup_restorable_seconds").await * 1_000.0 > last as f64;
     until("the metric", async || is_told(&nodes[0]).await || is_told(&nodes[1]).await).await;
+    until_first_span_has(&target, last).await;
     for node in nodes {
         node.stop().await;
     }
 
     let archive = open(&target).await.unwrap();
-    assert!(matches!(archive.spans()[..], [span] if span.from <= first && span.until > last), "{:?}", archive.spans());
+    assert!(
+        matches!(archive.spans()[..], [span, ..] if span.from <= first && span.until > last),
+        "{:?}",
+        archive.spans()
+    );
     let ids: Vec<JobId> = writes.iter().map(|write| write.id).collect();
     assert!((0..2).all(|partition| ids.iter().any(|id| id.partition == partition)), "{ids:?}");
     for at in (0..=40).map(|step| first + (last - first) * step / 40) {

@@ -156,6 +156,13 @@ async fn open(target: &Path) -> anyhow::Result<Archive> {
     Archive::open(&Target::of(&Backup { dir: Some(target.to_owned()), ..Backup::default() })?.unwrap()).await
 }
 
+/// Waits until the log is copied beyond a time. A snapshot may be ahead of the log for a moment, and is a span of its own
+/// for good if the node stops then.
+async fn until_first_span_has(target: &Path, at: Time) {
+    let has = |archive: Archive| archive.spans().first().is_some_and(|span| span.until > at);
+    until("the log to be copied without a gap", async || open(target).await.is_ok_and(has)).await;
+}
+
 /// Which of these jobs there are at a time.
 async fn found(archive: &Archive, at: Time, jobs: &[JobId]) -> Vec<bool> {
     let mut states = Vec::new();

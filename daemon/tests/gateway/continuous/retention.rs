@@ -23,10 +23,13 @@ async fn old_files_go_but_none_that_the_oldest_kept_time_needs() {
         files(&target, "0/chunks").len() == 1 && old.iter().all(|file| !file.exists())
     };
     until("old files to go", has_expired).await;
+    let expired_at = clocks(&node.cluster).max().unwrap();
+    until_first_span_has(&target, expired_at).await;
     node.stop().await;
 
     let archive = open(&target).await.unwrap();
-    let [span] = archive.spans()[..] else { panic!("{:?}", archive.spans()) };
+    let span = archive.spans()[0];
+    assert!(span.from < expired_at && expired_at <= span.until, "{:?} at {expired_at}", archive.spans());
     assert!(span.until - span.from >= KEEP_MS / 2, "{span:?}");
     assert_eq!(found(&archive, span.from, &[job]).await, [true]);
     let new = Running::alone(&target, |config| config.backup.dir = None).await;
