@@ -42,8 +42,9 @@ class Top(unittest.TestCase):
         self.addCleanup(node.kill)
         self.until(self.is_ready, lambda: "the node is not ready")
         # The shell stays, to show what is left of its terminal.
+        # Modes are compared by name: an input speed that equals that of the output has two codes.
         top = shlex.join([str(BUILT / "bravo"), "--server", self.url, "top"])
-        shell = f'echo before; modes=$(stty -g); {top}; echo "status $?"; [ "$modes" = "$(stty -g)" ] && echo same; cat'
+        shell = f'echo before; modes=$(stty -a); {top}; echo "status $?"; [ "$modes" = "$(stty -a)" ] && echo same; cat'
         self.tmux("new-session", "-d", "-x", "80", "-y", "24", "sh", "-c", shell)
         self.addCleanup(self.tmux, "kill-server")
         self.shows("1 Cluster")
