@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Any
 
 import backlog
-from traces import against, read
+from traces import change, read
 
 # Each sync takes longer while the file that SLOW_WHILE names exists.
 SLOW_SYNC = """
@@ -245,7 +245,8 @@ def disk(cluster: Cluster, rounds: int, options: list[str]) -> None:
         (cluster.folder / cases[case]).unlink()
         found[case].append(json.loads(report)["finished_per_second"])
     for case, rates in found.items():
-        print(f"{case}: {against(rates, found['quick disks'])} jobs/s")
+        pairs = list(zip(rates, found["quick disks"], strict=True))
+        print(f"{case}: {statistics.mean(rates):.0f} jobs/s ({change(pairs)})")
 
 
 def main() -> None:
