@@ -16,13 +16,19 @@ const LEFT_OUT_MINUTES_MAX: u32 = 24 * 60;
 
 /// A cron pattern. It tells dates and times as clocks on a wall show them, in milliseconds as if they showed UTC.
 #[derive(Clone, Debug)]
-pub struct Pattern(Cron);
+pub struct Pattern {
+    cron: Cron,
+    /// One of its fields has no value, as `,` has none. croner would try each minute of 60 years before it gave up.
+    is_empty: bool,
+}
 
 impl Pattern {
     /// Reads a pattern of five fields, or six with seconds first, or a nickname such as `@daily`; or says what is wrong.
     pub fn parse(cron: &str) -> Result<Self, String> {
         let parser = CronParser::builder().seconds(Seconds::Optional).year(Year::Disallowed).build();
-        parser.parse(cron).map(Self).map_err(|error| error.to_string())
+        let cron = parser.parse(cron).map_err(|error| error.to_string())?;
+        let fields = [&cron.pattern.seconds, &cron.pattern.minutes, &cron.pattern.hours, &cron.pattern.months];
+        Ok(Self { is_empty: fields.iter().any(|field| field.values().is_empty()), cron })
     }
 
     /// The first match behind a date and time; none if there is none in sight.
@@ -31,7 +37,10 @@ impl Pattern {
     }
 
     fn behind<Z: TimeZone>(&self, from: &DateTime<Z>) -> Option<DateTime<Z>> {
-        self.0.find_next_occurrence(from, false).ok().filter(|next| next > from)
+        if self.is_empty {
+            return None;
+        }
+        self.cron.find_next_occurrence(from, false).ok().filter(|next| next > from)
     }
 }
 
@@ -132,6 +141,15 @@ mod tests {
         assert_eq!(early("0,30 2,14 * * *"), both, "once");
         assert_eq!(early("0 2,3,14 * * *"), both, "and not beside what comes then anyway");
         assert_eq!(often("0 * * * *"), days(["25T00:00", "25T01:00", "25T02:00", "25T03:00"]), "real hours");
+    }
+
+    #[test]
+    fn a_pattern_with_a_field_that_has_no_value_is_not_searched() {
+        for cron in [", * * * * *", "L * * * * *", ", * * * *", "* L * * *", "* * * , *"] {
+            let pattern = Pattern::parse(cron).expect("it parses");
+            assert!(pattern.is_empty && pattern.after(0).is_none(), "{cron}");
+        }
+        assert_eq!(Pattern::parse("0, 0 L * *").expect("it parses").after(0), Some(30 * 86_400_000));
     }
 
     #[test]
