@@ -1,7 +1,9 @@
 //! What is asked for when a workflow is started: tasks, and what each waits for and does.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::expression::{self, References};
 use super::workers::Workers;
@@ -137,6 +139,7 @@ pub enum Action {
         /// The template it was resolved from.
         template: Option<TemplateRef>,
         /// What is to be done.
+        #[serde(deserialize_with = "inner_plan")]
         plan: Plan,
         /// How long it may take.
         deadline_ms: Option<u64>,
@@ -160,6 +163,17 @@ pub enum Action {
         /// Who may have it.
         workers: Workers,
     },
+}
+
+/// Reads a plan within a plan. A few bytes make a level, so without a bound a small input could overflow the stack. The bound
+/// is far above [`limits::WORKFLOW_DEPTH_MAX`], whose excess is refused in better words.
+fn inner_plan<'de, D: Deserializer<'de>>(from: D) -> Result<Plan, D::Error> {
+    thread_local!(static LEVELS_LEFT: Cell<u8> = const { Cell::new(4 * limits::WORKFLOW_DEPTH_MAX) });
+    let left = LEVELS_LEFT.get();
+    LEVELS_LEFT.set(left.checked_sub(1).ok_or_else(|| serde::de::Error::custom("too many workflows in each other"))?);
+    let plan = Plan::deserialize(from);
+    LEVELS_LEFT.set(left);
+    plan
 }
 
 impl Action {
@@ -201,4 +215,22 @@ pub struct Compensate {
     pub queue: Name,
     /// As [`NewTask::input`].
     pub input: Bytes,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A plan without tasks within so many plans, each with one task `t`.
+    fn nested(levels: usize) -> Vec<u8> {
+        let (before, behind) = ([1, 1, b't', 0, 1, 0], [0; 9]);
+        [before.repeat(levels), vec![0, 0], behind.repeat(levels)].concat()
+    }
+
+    #[test]
+    fn plans_in_each_other_are_read_to_a_bound() {
+        assert!(postcard::from_bytes::<Plan>(&nested(100_000)).is_err());
+        let plan: Plan = postcard::from_bytes(&nested(32)).expect("the bound is whole again after a refusal");
+        assert_eq!(plan.tasks[0].levels(), 32);
+    }
 }

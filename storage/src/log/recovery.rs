@@ -27,7 +27,7 @@ use super::{
     record::{Kind, RawRecord},
     roll::Tail,
     segment::{self, FileKind, SEAL_BYTES, SegmentHeader, Segments},
-    written::{MISSING, WrittenGroup, truncate_keeps},
+    written::{INDEX_END, MISSING, WrittenGroup, truncate_keeps},
 };
 
 /// A group as it was read.
@@ -234,6 +234,9 @@ impl Reader {
         if record.kind == Kind::Seal && record.index == u64::from(seq) {
             self.sealed = true;
             return Ok(());
+        }
+        if record.index >= INDEX_END {
+            return Err(LogError::corrupt(seq, offset, "an index that no log reaches"));
         }
         let group = self.groups.entry(record.group).or_default();
         let point = LogPoint { term: record.term, index: record.index };

@@ -32,6 +32,8 @@ use super::{
 
 /// Stands for "in a segment that is no longer there".
 pub(crate) const MISSING: u32 = 0;
+/// No log grows so long. What is read from disk lies below, so that counting on from there cannot overflow.
+pub(crate) const INDEX_END: u64 = 1 << 63;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct WrittenGroup {
@@ -130,10 +132,10 @@ impl WrittenGroup {
         }
         let flags = data[0];
         let vote_end = FIXED + u32_at(data, FIXED - 4) as usize;
-        if data.len() < vote_end {
+        let point = |at| LogPoint { term: u64_at(data, at), index: u64_at(data, at + 8) };
+        if data.len() < vote_end || point(1).index.max(point(17).index) >= INDEX_END {
             return None;
         }
-        let point = |at| LogPoint { term: u64_at(data, at), index: u64_at(data, at + 8) };
         let mut group = WrittenGroup {
             purged: (flags & 1 != 0).then(|| point(1)),
             vote: (flags & 4 != 0).then(|| Bytes::copy_from_slice(&data[FIXED..vote_end])),

@@ -286,3 +286,12 @@ fn an_idle_log_confirms_its_last_write_so_that_zeros_over_it_are_noticed() {
     let log = open(&disk.power_loss(None), 1 << 14).unwrap();
     assert_eq!(log.group(1).last(), Some(point(1, 1)));
 }
+
+#[test]
+fn an_index_that_cannot_be_counted_on_from_is_refused() {
+    let disk = MemDisk::new();
+    let log = open(&disk, SEGMENT).unwrap();
+    append(&log.group(1), vec![record(1, u64::MAX - 1, "x")]).unwrap();
+    log.close();
+    assert!(matches!(open(&disk, SEGMENT), Err(LogError::Corrupt { .. })));
+}

@@ -10,6 +10,8 @@ use super::scalar::{quoted, scalar};
 const DEPTH_MAX: usize = 100;
 /// Bytes that aliases may add: they can stand for far more than a file has.
 const ALIASED_BYTES_MAX: usize = 16 << 20;
+/// Bytes that are kept for anchors: those within each other each have a copy.
+const ANCHORED_BYTES_MAX: usize = 4 * ALIASED_BYTES_MAX;
 
 /// What is wrong, with its line.
 type Wrong = (usize, String);
@@ -19,7 +21,7 @@ pub(super) fn to_json(text: &str) -> Result<String, Wrong> {
     let mut options = Options::default();
     options.set_emit_comments(false);
     let events = Parser::new_from_str_with_options(text, options);
-    let mut reader = Reader { events, anchors: HashMap::new(), aliased: 0 };
+    let mut reader = Reader { events, anchors: HashMap::new(), aliased: 0, anchored: 0 };
     let read = reader.document();
     read.map_err(|(line, mut why)| {
         if text.lines().nth(line.saturating_sub(1)).is_some_and(|line| line.contains("{{")) {
@@ -37,6 +39,13 @@ enum Node {
 }
 
 impl Node {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Text(json) => json.len(),
+            Self::Object(members) => members.iter().map(|(key, json)| key.len() + json.len() + 1).sum(),
+        }
+    }
+
     fn json(self) -> String {
         match self {
             Self::Text(json) => json,
@@ -52,6 +61,7 @@ struct Reader<'t> {
     events: Parser<'t, StrInput<'t>>,
     anchors: HashMap<usize, Node>,
     aliased: usize,
+    anchored: usize,
 }
 
 impl<'t> Reader<'t> {
@@ -88,10 +98,7 @@ impl<'t> Reader<'t> {
             Event::Alias(anchor) => {
                 let Some(node) = self.anchors.get(&anchor) else { return wrong("an alias within what it stands for") };
                 let node = node.clone();
-                self.aliased += match &node {
-                    Node::Text(json) => json.len(),
-                    Node::Object(members) => members.iter().map(|(key, json)| key.len() + json.len() + 1).sum(),
-                };
+                self.aliased += node.bytes();
                 return if self.aliased > ALIASED_BYTES_MAX { wrong("aliases stand for too much") } else { Ok(node) };
             }
             Event::Scalar(text, style, anchor, tag) => {
@@ -111,6 +118,10 @@ impl<'t> Reader<'t> {
             _ => return wrong("a value is missing"),
         };
         if anchor != 0 {
+            self.anchored += node.bytes();
+            if self.anchored > ANCHORED_BYTES_MAX {
+                return wrong("anchors stand for too much");
+            }
             self.anchors.insert(anchor, node.clone());
         }
         Ok(node)
@@ -187,6 +198,9 @@ mod tests {
             text + &format!("a{n}: &a{n} {{k{n}: *a{0}, l{n}: *a{0}}}\n", n - 1)
         });
         assert!(why(&merged).contains("aliases stand for too much"));
+        let (anchors, aliases) = ("&b [".repeat(90), "*a,".repeat(1_000));
+        let nested = format!("a: &a {}\nb: {anchors}{aliases}{}\n", "x".repeat(1_000), "]".repeat(90));
+        assert!(why(&nested).contains("anchors stand for too much"));
         assert!(why("a: &a [*a]\n").contains("alias"));
         assert!(why(&format!("{}{}", "[".repeat(200), "]".repeat(200))).contains("within each other"));
     }
