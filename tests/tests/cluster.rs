@@ -39,6 +39,16 @@ fn soon() -> Instant {
     Instant::now() + Duration::from_secs(30)
 }
 
+/// Three nodes that depose no leader because the machine stalls.
+async fn patient() -> Embedded {
+    let mut embedded = Embedded::prepare(3).unwrap();
+    for config in &mut embedded.configs {
+        (config.raft.election_timeout_min_ms, config.raft.election_timeout_max_ms) = (2_000, 2_500);
+    }
+    embedded.start_all().await.unwrap();
+    embedded
+}
+
 async fn enqueue(cluster: &Arc<Cluster>, partition: u16, jobs: Vec<NewJob>) -> Vec<u64> {
     let envelope = Envelope::plain(Command::Enqueue(jobs));
     match cluster.propose(partition_group(partition), &envelope, Repeat::Never, soon()).await {
@@ -216,7 +226,7 @@ async fn a_leader_that_reaches_one_node_of_five_does_not_keep_it_from_leading_th
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_lost_its_majority_knows_that_it_is_out_of_touch() {
-    let mut embedded = Embedded::start(3).await.unwrap();
+    let mut embedded = patient().await;
     let leads = |index: &usize| embedded.cluster(*index).leads(META_GROUP);
     let leader = (0..3).find(leads).expect("somebody leads");
     let cluster = embedded.cluster(leader);
@@ -309,7 +319,7 @@ async fn who_hands_leadership_over_answers_no_read_that_misses_what_the_next_lea
 /// A leader that hands its group over takes nothing more: who proposed then was told that it might have been done.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_may_not_be_proposed_twice_is_answered_while_leadership_moves() {
-    let embedded = Embedded::start(3).await.unwrap();
+    let embedded = patient().await;
     let nodes: Vec<_> = (0..3).map(|index| embedded.cluster(index)).collect();
     let (group, moved) = (partition_group(0), Arc::new(AtomicUsize::new(0)));
     let producers = nodes.iter().cycle().take(12).cloned().map(|node| {
@@ -493,7 +503,7 @@ async fn payloads_and_results_that_moved_to_disk_are_read_and_delivered_as_they_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_that_were_moved_to_a_node_on_purpose_stay_there_however_many_they_are() {
-    let embedded = Embedded::start(3).await.unwrap();
+    let embedded = patient().await;
     let cluster = embedded.cluster(0);
     let until = soon() + Duration::from_secs(20);
     for group in 0..=cluster.partitions().into() {

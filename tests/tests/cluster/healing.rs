@@ -42,9 +42,13 @@ fn replica(embedded: &Embedded, index: usize, group: GroupId) -> Arc<Replica> {
 }
 
 async fn leader(embedded: &Embedded, group: GroupId) -> usize {
-    let leader = || (0..embedded.nodes.len()).find(|index| replica(embedded, *index, group).is_leader());
-    until("a leader", || leader().is_some()).await;
-    leader().unwrap()
+    let found = std::cell::Cell::new(None);
+    until("a leader", || {
+        found.set((0..embedded.nodes.len()).find(|index| replica(embedded, *index, group).is_leader()));
+        found.get().is_some()
+    })
+    .await;
+    found.get().unwrap()
 }
 
 /// The jobs that were acknowledged: none if the outcome is unknown.
@@ -75,9 +79,16 @@ async fn until_audited(embedded: &Embedded, entry: &str) {
 async fn are_equal(embedded: &Embedded, group: GroupId) -> bool {
     let cluster = embedded.cluster(0);
     let index = cluster.mark(group, soon()).await.unwrap();
-    let mut digests = Vec::new();
+    let (mut digests, deadline) = (Vec::new(), soon());
     for node in cluster.members().into_keys() {
-        digests.push(cluster.call(node, GetDigest { group, index }).await.unwrap());
+        // A node that has just started may not be reached at once.
+        digests.push(loop {
+            match cluster.call(node, GetDigest { group, index }).await {
+                Ok(digest) => break digest,
+                Err(error) => assert!(Instant::now() < deadline, "{error:?}"),
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        });
     }
     digests.iter().all(|digest| *digest == digests[0])
 }

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Elections come so late that a busy machine starts none.
 const CONFIG: &str =
-    "[shutdown]\nnotice_ms = 1500\n[raft]\nelection_timeout_min_ms = 3000\nelection_timeout_max_ms = 3500\n";
+    "[shutdown]\nnotice_ms = 3000\n[raft]\nelection_timeout_min_ms = 3000\nelection_timeout_max_ms = 3500\n";
 
 /// What a load balancer knows, and how far its callers are.
 #[derive(Default)]
@@ -65,7 +65,9 @@ async fn no_call_fails_while_each_node_is_restarted_and_the_others_stay_ready() 
     let callers: Vec<_> = callers.map(|node| tokio::spawn(work(rest.clone(), node, balancer.clone()))).collect();
     for (index, &node) in nodes.iter().enumerate() {
         procs.nodes[index].terminate().unwrap();
-        while rest.get(node, "/ready").await.unwrap().is_ok() {}
+        while rest.get(node, "/ready").await.unwrap().is_ok() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
         balancer.is_out[index].store(true, Ordering::Relaxed);
         let answer = last_answer(node).await;
         assert!(answer.starts_with("HTTP/1.1 200") && answer.contains("connection: close"), "{answer}");
@@ -75,6 +77,7 @@ async fn no_call_fails_while_each_node_is_restarted_and_the_others_stay_ready() 
                 let answer = rest.get(*other, "/ready").await.unwrap();
                 assert!(answer.is_ok(), "{other} while {node} stops: {answer:?}");
             }
+            tokio::time::sleep(Duration::from_millis(2)).await;
         }
         let has_failed = callers.iter().any(|caller| caller.is_finished());
         assert!(

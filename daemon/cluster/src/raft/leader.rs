@@ -17,7 +17,7 @@ use super::moment::Moment;
 use super::replica::Replica;
 use crate::raft_types::stored::Vote;
 
-/// A group that has lost its leader has the next one within this time, if nothing is wrong.
+/// A group that has lost its leader has the next one within this time, if nothing is wrong and elections are not set to be slower.
 const CHANGE_WITHIN: Duration = Duration::from_secs(1);
 
 /// The leader of a group as this node knows it.
@@ -128,11 +128,6 @@ impl Replica {
         self.known_leader.heard_last.lock().iter().flatten().any(|(id, at)| *id == leader && at.elapsed() < within)
     }
 
-    /// Who led until a moment ago. Calls wait for the next leader meanwhile, and do not fail.
-    pub fn led_just_now(&self) -> Option<NodeId> {
-        self.known_leader.former.lock().filter(|(_, until)| until.elapsed() < CHANGE_WITHIN).map(|(id, _)| id)
-    }
-
     /// The group's leader said how far it has committed when its clock showed that. A node that was stopped for a while
     /// finds what was said meanwhile.
     pub(crate) fn hear_of(&self, leader: NodeId, committed: u64, said: Time) {
@@ -169,6 +164,12 @@ impl Replica {
 }
 
 impl Group {
+    /// Who led until a moment ago. Calls wait for the next leader meanwhile, and do not fail.
+    pub fn led_just_now(&self) -> Option<NodeId> {
+        let (former, until) = (*self.replica.known_leader.former.lock())?;
+        (until.elapsed() < CHANGE_WITHIN.max(self.lease())).then_some(former)
+    }
+
     /// Follows who leads, until the group ends. This node leads once all of earlier terms is applied here.
     pub(super) async fn follow_leader(self) {
         let (replica, mut metrics) = (&*self.replica, self.raft.server_metrics());

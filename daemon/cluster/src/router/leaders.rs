@@ -17,7 +17,7 @@ use crate::query;
 use crate::raft::group::Group;
 use crate::transport::TransportError;
 
-/// How long a node that was asked as the leader may still answer when it has handed the leadership over.
+/// How long a node that was asked as the leader may still answer when it has handed the leadership over, at least.
 const MOVED_PATIENCE: Duration = Duration::from_secs(1);
 /// The same for a call that waits for something to happen, which it may never do there.
 const MOVED_WAITING_PATIENCE: Duration = Duration::from_millis(100);
@@ -74,8 +74,7 @@ impl Cluster {
     ) -> Result<Delivery, Refusal> {
         let call = LeaseJobs { group, lease, served_elsewhere, priority_min };
         let here = self.group(group).ok_or_else(|| no_group(group))?;
-        let is_led =
-            Duration::from_millis(self.silent_ms(group)) < here.lease() || here.replica.led_just_now().is_some();
+        let is_led = Duration::from_millis(self.silent_ms(group)) < here.lease() || here.led_just_now().is_some();
         let deadline = Instant::now() + if is_led { here.lease() } else { Duration::ZERO };
         let delivery = self.call_leader(group, call, Repeat::Never, deadline).await?;
         if !delivery.jobs.is_empty() {
@@ -210,19 +209,30 @@ impl Cluster {
         if node == self.node {
             return self.request(node, request).await;
         }
-        let patience = if request.waits() { MOVED_WAITING_PATIENCE } else { MOVED_PATIENCE };
+        let patience = if request.waits() { MOVED_WAITING_PATIENCE } else { MOVED_PATIENCE.max(group.lease()) };
         let moved = async {
             group.replica.led_by_another_than(node).await;
             // This node may have heard it a little later than those who elected another one.
-            if group.replica.has_heard(node, group.lease() * 9 / 10) {
-                tokio::time::sleep(patience).await;
+            let silence = group.lease() * 9 / 10;
+            if group.replica.has_heard(node, silence) {
+                return tokio::time::sleep(patience).await;
             }
+            // After a handover that took long it has not led for a while, and yet is there.
+            let answered = || Some(self.transport.known_peer(node)?.answered()?.into());
+            let _ = tokio::time::timeout(patience, until_silent(answered, silence)).await;
         };
         tokio::select! {
             biased;
             answer = self.request(node, request) => answer,
             () = moved => Err(TransportError::Closed),
         }
+    }
+}
+
+/// Ready when the last answer of a node, if it gave any, is so old.
+async fn until_silent(answered: impl Fn() -> Option<tokio::time::Instant>, silence: Duration) {
+    while let Some(at) = answered().filter(|at| at.elapsed() < silence) {
+        tokio::time::sleep_until(at + silence).await;
     }
 }
 
@@ -246,9 +256,19 @@ pub(crate) fn no_group(group: GroupId) -> Refusal {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+
     use super::*;
     use crate::raft::proposer::unconfirmed;
     use crate::router::calls::CallError;
+
+    #[tokio::test]
+    async fn a_node_is_waited_for_while_it_answers_other_calls() {
+        let (began, ms) = (tokio::time::Instant::now(), Duration::from_millis);
+        assert!(until_silent(|| None, ms(50)).now_or_never().is_some(), "it never answered");
+        until_silent(|| Some(began + began.elapsed().min(ms(70))), ms(50)).await;
+        assert!(began.elapsed() >= ms(120));
+    }
 
     #[test]
     fn callers_are_not_told_in_openrafts_words_that_a_leader_changed() {

@@ -36,6 +36,8 @@ pub struct Peer {
     dialled: tokio::sync::Mutex<Dialled>,
     /// When the last dial failed, and why; none if it did not.
     failed: Mutex<Option<(Instant, String)>>,
+    /// When it last answered a request.
+    answered: Mutex<Option<Instant>>,
     control: tokio::sync::Mutex<Option<Mux>>,
     client: tokio::sync::Mutex<Option<Mux>>,
     waiting: tokio::sync::Mutex<Option<Mux>>,
@@ -61,6 +63,7 @@ impl Peer {
             dialling,
             dialled: tokio::sync::Mutex::default(),
             failed: Mutex::default(),
+            answered: Mutex::default(),
             control: tokio::sync::Mutex::default(),
             client: tokio::sync::Mutex::default(),
             waiting: tokio::sync::Mutex::default(),
@@ -138,6 +141,11 @@ impl Peer {
         true
     }
 
+    /// When it last answered a request.
+    pub(crate) fn answered(&self) -> Option<Instant> {
+        *self.answered.lock()
+    }
+
     /// Says once that the peer refuses this node: by its certificate, or as no member.
     fn closed(&self, refused: &mut Option<String>, reason: &ConnectionError) {
         let is_refusal = match reason {
@@ -199,6 +207,7 @@ impl Peer {
         }
         let slot = if request.waits() { &self.waiting } else { &self.client };
         let answer = self.shared(slot, StreamKind::Client).await?.call(carried::pack(request)?).await?;
+        *self.answered.lock() = Some(Instant::now());
         match carried::unpack(&answer)? {
             Response::Unsupported => Err(TransportError::Unsupported(self.node)),
             answer => Ok(answer),

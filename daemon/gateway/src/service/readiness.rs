@@ -65,7 +65,7 @@ pub(crate) fn cut_off() -> Refusal {
 /// Why the group cannot be reached.
 pub(super) fn silent(app: &App, group: &Group) -> Option<&'static str> {
     // All nodes see a handover at once, and a load balancer would have none left.
-    if group.replica.led_just_now().is_some() {
+    if group.led_just_now().is_some() {
         return None;
     }
     if group.replica.leader().is_none() {
@@ -93,7 +93,7 @@ fn judge(app: &App, group: &Group) -> Option<Waiting> {
     let committed = group.log_status().committed_by_leader;
     // Who never had all that its leader had committed cannot tell how old its lists are, also if little is missing.
     let knows_its_age = app.cluster.staleness_ms(group.replica.group) < u64::MAX;
-    let has_led = group.replica.led_just_now() == Some(app.cluster.node);
+    let has_led = group.led_just_now() == Some(app.cluster.node);
     if !(knows_its_age || has_led) || group.replica.applied() + BEHIND_MAX < committed {
         return because("it has not caught up");
     }
