@@ -18,6 +18,8 @@ async fn a_damaged_or_missing_file_is_refused_by_name_and_earlier_times_remain()
     node.shipped(&target).await;
     node.enqueue().await;
     node.shipped(&target).await;
+    // The head is written after the file, and before a later time can be restored.
+    node.shipped(&target).await;
     node.stop().await;
     let listed: Value = serde_json::from_slice(&bravod(&target, &["list", "--output=json"]).await.stdout).unwrap();
     let newest = open(&target).await.unwrap().newest().unwrap();
@@ -57,6 +59,26 @@ async fn a_damaged_or_missing_file_is_refused_by_name_and_earlier_times_remain()
     extract(&target, None).await.unwrap();
     fs::copy(middle, last).unwrap();
     refused(None, &damaged(last)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_head_from_a_deposed_leader_has_nothing_shipped_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = dir.path().join("target");
+    let node = Running::alone(&target, |config| config.backup.interval_ms = 500).await;
+    node.shipped(&target).await;
+    fs::copy(target.join("0/head"), dir.path().join("old")).unwrap();
+    for _ in 0..2 {
+        node.enqueue().await;
+        node.shipped(&target).await;
+    }
+    node.shipped(&target).await;
+    fs::rename(dir.path().join("old"), target.join("0/head")).unwrap();
+    node.shipped(&target).await;
+    let first = |file: &PathBuf| file.file_name().unwrap().to_str().unwrap().split('-').next().unwrap().to_owned();
+    let firsts: Vec<_> = files(&target, "0/log").iter().map(first).collect();
+    assert!(firsts.len() >= 2 && firsts.is_sorted_by(|one, next| one < next), "{firsts:?}");
+    node.stop().await;
 }
 
 /// A node whose target is a link, so that it can be down from one moment to the next.

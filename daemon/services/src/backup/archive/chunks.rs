@@ -15,25 +15,25 @@ use crate::backup::chunks::fetch;
 const PAUSE: Duration = Duration::from_secs(3);
 
 impl Archived {
-    /// Writes chunks for the entries up to `index`; answers how many no node could read. These are left out, or one lost
-    /// chunk would end the backup of all jobs.
-    pub(super) async fn put_chunks(&self, files: &Files, chunks: Vec<Chunk>, index: u64) -> anyhow::Result<usize> {
-        let absent = self.put_chunks_once(files, chunks, index).await?;
+    /// Writes chunks, each for the entry at its index, so that a round which is repeated writes the same files. Answers how
+    /// many no node could read. These are left out, or one lost chunk would end the backup of all jobs.
+    pub(super) async fn put_chunks(&self, files: &Files, chunks: Vec<(u64, Chunk)>) -> anyhow::Result<usize> {
+        let absent = self.put_chunks_once(files, chunks).await?;
         if absent.is_empty() {
             return Ok(0);
         }
         tokio::time::sleep(PAUSE).await;
-        Ok(self.put_chunks_once(files, absent, index).await?.len())
+        Ok(self.put_chunks_once(files, absent).await?.len())
     }
 
-    async fn put_chunks_once(&self, files: &Files, chunks: Vec<Chunk>, index: u64) -> anyhow::Result<Vec<Chunk>> {
+    async fn put_chunks_once(&self, files: &Files, chunks: Vec<(u64, Chunk)>) -> anyhow::Result<Vec<(u64, Chunk)>> {
         let mut absent = Vec::new();
-        for chunk in chunks {
+        for (index, chunk) in chunks {
             let file = ChunkFile { hash: chunk.part.chunk.hash, coded: coded(&chunk), index };
             match fetch(&self.archiver.artifacts, &chunk).await {
                 Ok(Some(form)) => files.put(&file.path(self.group.replica.group), form).await?,
                 Ok(None) => {}
-                Err(_) => absent.push(chunk),
+                Err(_) => absent.push((index, chunk)),
             }
         }
         Ok(absent)

@@ -26,8 +26,8 @@ struct Packed {
     /// The newest stamp among them.
     stamp: Time,
     body: Bytes,
-    /// Of the artifacts that they put.
-    chunks: Vec<Chunk>,
+    /// Of the artifacts that they put, each with the index of its entry.
+    chunks: Vec<(u64, Chunk)>,
 }
 
 /// Ships while this node leads, and else notes how far the leader has.
@@ -40,6 +40,9 @@ pub(super) async fn run(of: Arc<Archived>) {
             of.report(round, &mut is_failing);
         } else if let Ok(Some(files)) = of.archiver.files().await
             && let Ok(Some(head)) = files.head(of.group.replica.group).await
+            // Of another history's head nothing is purged: it could not be told from one of this history then.
+            && let Ok(Some(here)) = of.fingerprint(head.index).await
+            && head.fingerprint.is_none_or(|there| there == here)
         {
             of.group.note_archived(head.index);
         }
@@ -59,17 +62,24 @@ impl Archived {
             // Another node has led meanwhile, or the target is not the same any more.
             self.reach.store(0, Ordering::Relaxed);
         }
+        let found = match (found, *written) {
+            // A leader that was deposed in the middle of a round has put its head over a later one.
+            (Some(there), Some((ours, of))) if of == claim && there.index < ours.index => Some(ours),
+            _ => found,
+        };
         // After the head was read, so that no head of this history is ahead of it.
         let Some(committed) = self.group.committed().await else { return Ok(()) };
         let mut head = match found {
             Some(head) => self.must_be_ours(head, committed).await?,
             None => skipped_to(committed, 0),
         };
+        // After a restart with wall clocks that were set back, new entries must not get times that are shipped already.
+        self.group.replica.clock.at_least(head.until);
         loop {
             head = self.ship(&files, head, committed).await?;
             let is_based = self.reach.load(Ordering::Relaxed) >= head.since.max(1);
             head.restorable = if is_based { head.until } else { head.restorable };
-            head.fingerprint = self.fingerprint(head.index).await?;
+            head.fingerprint = self.fingerprint(head.index).await?.or(head.fingerprint);
             files.put_head(self.group.replica.group, &head).await?;
             *written = Some((head, claim));
             self.group.note_archived(head.index);
@@ -110,7 +120,7 @@ impl Archived {
             files.put(&LogFile { first, last: head.index, until: head.until }.path(id), Bytes::new()).await?;
             return Ok(skipped_to(committed, head.restorable));
         };
-        let missed = self.put_chunks(files, packed.chunks, packed.last).await?;
+        let missed = self.put_chunks(files, packed.chunks).await?;
         if missed > 0 {
             Archiving::ChunksMissed(id, missed).emit();
             self.wants_snapshot.store(true, Ordering::Relaxed);
@@ -118,7 +128,7 @@ impl Archived {
         }
         let until = head.until.max(if packed.last == committed.index { committed.at } else { packed.stamp });
         files.put(&LogFile { first, last: packed.last, until }.path(id), packed.body).await?;
-        Ok(Head { index: packed.last, until, ..head })
+        Ok(Head { index: packed.last, fingerprint: None, until, ..head })
     }
 }
 
@@ -138,7 +148,7 @@ fn pack(group: &Group, first: u64, last: u64) -> anyhow::Result<Option<Packed>> 
         for envelope in entry.commands.iter().filter_map(|command| Envelope::decode(command)) {
             match envelope.command {
                 Command::PutArtifact(put) => {
-                    chunks.extend(put.manifest.parts().map(|part| Chunk { partition, part, cold: None }));
+                    chunks.extend(put.manifest.parts().map(|part| (*index, Chunk { partition, part, cold: None })));
                 }
                 Command::Restore(Restore { step, .. }) if step != Step::Check => return Ok(None),
                 _ => {}

@@ -76,7 +76,7 @@ impl Archived {
                 list.renew(artifacts).await?;
                 renewed = Some(Instant::now());
             }
-            missed += self.put_chunks(files, page, index).await?;
+            missed += self.put_chunks(files, page.into_iter().map(|chunk| (index, chunk)).collect()).await?;
         }
         if missed > 0 {
             Archiving::ChunksMissed(id, missed).emit();

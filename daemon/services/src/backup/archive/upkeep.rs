@@ -55,7 +55,7 @@ impl Archived {
         let is_wanted = self.wants_snapshot.swap(false, Ordering::Relaxed);
         if is_wanted || !is_fresh {
             let put = self.put_snapshot(&files).await;
-            self.wants_snapshot.fetch_or(is_wanted && put.is_err(), Ordering::Relaxed);
+            self.wants_snapshot.fetch_or(is_wanted && !matches!(put, Ok(Some(_))), Ordering::Relaxed);
             let Some(snapshot) = put? else { return expired };
             self.reach.store(snapshot.index, Ordering::Relaxed);
             if let Some(before) = newest.as_ref().filter(|_| whole.is_none()) {
