@@ -84,6 +84,9 @@ impl Healing {
         if !open.contains_key(&Mark::Differs) && group.rewrite_snapshot().await? {
             return Ok(format!("written anew from memory; the old files are in {}", kept.display()));
         }
+        // Before the leader is asked, which then reads all of its rows.
+        let bytes = group.newest_snapshot().map_or(0, |file| file.row_bytes());
+        anyhow::ensure!(self.space.has(bytes), "the disk has no room for a snapshot of about {bytes} bytes");
         let Fetched { file, leader, .. } = self.fetch(replica.group, group.membership().1, replica.applied()).await?;
         let applied = tokio::time::timeout(CATCH_UP_MAX, replica.wait_applied(file.name().index));
         applied.await.context("this node lags behind the others")?;

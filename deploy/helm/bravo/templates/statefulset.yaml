@@ -99,12 +99,12 @@ spec:
               value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
             {{- end }}
             {{- end }}
-          # Before it listens, a node applies again what its log has since the last snapshot.
+          # Before it listens, a node applies again what its log has since the last snapshot, or fetches a damaged one.
           startupProbe:
             httpGet: { path: /health, port: public, scheme: {{ $scheme }} }
             periodSeconds: 5
             timeoutSeconds: 5
-            failureThreshold: 120
+            failureThreshold: 720
           livenessProbe:
             httpGet: { path: /health, port: public, scheme: {{ $scheme }} }
             periodSeconds: 30
