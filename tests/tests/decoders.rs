@@ -55,3 +55,9 @@ fn a_small_backup_cannot_ask_for_gigabytes_with_empty_rows() {
     assert!(check(1 << 20).is_ok(), "as many as a node may write");
     assert!(check((1 << 20) + 1).unwrap_err().ends_with("a part has too many rows"));
 }
+
+#[test]
+fn a_log_whose_frames_leave_no_room_for_the_seal_is_refused() {
+    let (_, log) = targets::ALL.into_iter().find(|(name, _)| *name == "log").unwrap();
+    assert!(!targets::run(log, include_bytes!("../fuzz/corpus/log-without-room")));
+}

@@ -443,6 +443,11 @@ mod tests {
     }
 
     #[test]
+    fn a_mistake_far_into_a_line_is_refused_like_any_other() {
+        assert!(references(&format!("{} \\", "b".repeat(70_000))).is_err());
+    }
+
+    #[test]
     fn conditions_and_lists() {
         assert_eq!(holds("'auth' in input.features and input.n > 2", &scope()), Ok(true));
         assert_eq!(holds("input.missing", &scope()), Ok(false));

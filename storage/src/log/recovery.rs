@@ -121,7 +121,8 @@ struct Reader {
 impl Reader {
     fn segment(&mut self, seq: u32, bytes: &[u8], is_first: bool, is_newest: bool) -> Result<Verdict, LogError> {
         let bad = |detail: &str| LogError::corrupt(seq, 0, detail);
-        let begin = frame::header_at(bytes, seq, 0).ok_or_else(|| bad("the segment has no valid beginning"))?;
+        let begin = frame::header_at(bytes, seq, 0).filter(|begin| begin.synced_upto == 0 && begin.seq < INDEX_END);
+        let begin = begin.ok_or_else(|| bad("the segment has no valid beginning"))?;
         let body = frame::body_at(bytes, 0, &begin).map_err(bad)?;
         let header = begin_header(seq, body, &begin)?;
         if header.capacity != bytes.len() as u64 {
@@ -289,6 +290,9 @@ impl Reader {
         }
         let file = segments.get(seq).ok_or(LogError::Closed)?;
         let end = self.end;
+        if end + SEAL_BYTES > bytes.len() {
+            return Err(LogError::corrupt(seq, end, "frames lie where the writer leaves room for the seal"));
+        }
         let io = |error| LogError::io("mending the tail", &error);
         // The seal of the segment before is written last, when the newest one is there already.
         if let Some(sealed) = seq.checked_sub(1).and_then(|previous| segments.get(previous)) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bravo_storage::log::testing::MemDisk;
-use bravo_storage::log::{LogOptions, LogPoint, Record, SharedLog};
+use bravo_storage::log::{LogError, LogOptions, LogPoint, Record, SharedLog};
 use bytes::Bytes;
 use crc32c::{crc32c, crc32c_append};
 
@@ -25,11 +25,11 @@ pub(super) fn log(input: &[u8]) -> bool {
         disk.set_bytes(&format!("{number:016x}.seg"), writer.segment(number, number == last, &mut input));
     }
     let disk = Arc::new(disk);
-    let Some(groups) = read(&disk) else { return false };
+    let Ok(groups) = read(&disk) else { return false };
     for (id, group) in (0..).zip(&groups) {
         assert!(group.entries.iter().all(|entry| writer.entries.contains(&(id, entry.clone()))), "nobody wrote it");
     }
-    assert_eq!(read(&disk), Some(groups), "the next start finds another log");
+    assert_eq!(read(&disk).map_err(|error| error.to_string()), Ok(groups), "the next start finds another log");
     true
 }
 
@@ -42,9 +42,9 @@ struct Group {
     committed: Option<Bytes>,
 }
 
-fn read(disk: &Arc<MemDisk>) -> Option<Vec<Group>> {
+fn read(disk: &Arc<MemDisk>) -> Result<Vec<Group>, LogError> {
     let options = LogOptions { segment_bytes: SEGMENT_BYTES as u64, ..LogOptions::default() };
-    let log = SharedLog::open_on(disk.clone(), options).ok()?;
+    let log = SharedLog::open_on(disk.clone(), options)?;
     let group = |id: u8| {
         let group = log.group(id.into());
         let entries = group.read(0..u64::MAX, usize::MAX).expect("what the start accepted can be read");
@@ -54,7 +54,7 @@ fn read(disk: &Arc<MemDisk>) -> Option<Vec<Group>> {
         assert_eq!(last.or(group.purged()), group.last());
         Group { entries, purged: group.purged(), vote: group.vote(), committed: group.committed() }
     };
-    Some((0..GROUPS).map(group).collect())
+    Ok((0..GROUPS).map(group).collect())
 }
 
 /// Puts any records into frames with sound checksums: see `storage/src/log/frame.rs`.
