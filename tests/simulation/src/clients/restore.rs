@@ -1,6 +1,7 @@
 //! The continuous backup, held against the history of jobs: restored to a time, it has what was acknowledged before and
 //! nothing that was done after.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +19,8 @@ use crate::verdict::{broken, count};
 
 /// By how much a cluster's clock may be ahead of the true one.
 const AHEAD_MS_MAX: Time = 500;
+/// And by how much it may gain during one call.
+const GAINS_MS_MAX: Time = 20;
 /// To how many earlier times is restored.
 const TIMES: usize = 4;
 
@@ -61,7 +64,10 @@ pub(super) async fn judge(backup: &Backup, history: &History) -> anyhow::Result<
             continue;
         }
         let then = Restored::at(&archive, time).await?;
+        let mut first_tries = BTreeMap::new();
         for op in history.ops() {
+            let (Call::Enqueue { tag: of, .. } | Call::Ack { result: of, .. }) = &op.call else { continue };
+            let first_try = *first_tries.entry(of.clone()).or_insert(op.began);
             let (id, stamp, is_there) = match (&op.call, &op.end) {
                 (Call::Enqueue { .. }, End::Ok(Said::Enqueued { id, .. })) => {
                     (id, last.job(id).map(|job| job.enqueued_at), then.job(id).is_some())
@@ -72,8 +78,12 @@ pub(super) async fn judge(backup: &Backup, history: &History) -> anyhow::Result<
                 }
                 _ => continue,
             };
-            let was_told = began + op.ended.as_millis() as Time + AHEAD_MS_MAX <= time;
-            if is_there != stamp.is_some_and(|stamp| stamp <= time) || was_told && !is_there {
+            // What was stamped before the time and not yet committed may be there or not.
+            let took = (op.ended - first_try).as_millis() as Time;
+            let was_told = began + op.ended.as_millis() as Time + AHEAD_MS_MAX <= time
+                || stamp.is_some_and(|stamp| stamp + took + GAINS_MS_MAX <= time);
+            let is_wrong = if is_there { stamp.is_none_or(|stamp| stamp > time) } else { was_told };
+            if is_wrong {
                 broken("a restore is not of its time", format_args!("{id} at {time}: {op:?}, stamped {stamp:?}"));
             }
         }
