@@ -57,7 +57,8 @@ fn a_small_backup_cannot_ask_for_gigabytes_with_empty_rows() {
 }
 
 #[test]
-fn a_log_whose_frames_leave_no_room_for_the_seal_is_refused() {
+fn a_log_that_the_next_start_would_refuse_is_refused_at_once() {
     let (_, log) = targets::ALL.into_iter().find(|(name, _)| *name == "log").unwrap();
     assert!(!targets::run(log, include_bytes!("../fuzz/corpus/log-without-room")));
+    assert!(!targets::run(log, include_bytes!("../fuzz/corpus/log-with-a-blank-checkpoint")));
 }

@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn a_pattern_with_a_field_that_has_no_value_is_not_searched() {
-        for cron in [", * * * * *", "L * * * * *", ", * * * *", "* L * * *", "* * * , *"] {
+        for cron in [", * * * * *", ", * * * *", "* , * * *", "* * * , *"] {
             let pattern = Pattern::parse(cron).expect("it parses");
             assert!(pattern.is_empty && pattern.after(0).is_none(), "{cron}");
         }

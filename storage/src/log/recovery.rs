@@ -154,7 +154,7 @@ impl Reader {
 
     /// Checks (or, in the first segment, takes) the state of all groups at a segment's beginning.
     fn checkpoints(&mut self, seq: u32, body: &[u8], begin: &FrameHeader, is_first: bool) -> Result<(), LogError> {
-        let mut count = 0;
+        let (mut count, mut last) = (0, None);
         let bad = |detail: &str| LogError::corrupt(seq, 0, detail);
         frame::records(
             body,
@@ -164,7 +164,9 @@ impl Reader {
                     return Ok(());
                 }
                 let state = WrittenGroup::decode(record.data)
-                    .filter(|_| record.kind == Kind::Checkpoint)
+                    .filter(|state| record.kind == Kind::Checkpoint && !state.is_blank())
+                    // Each group once, or the count would not show that one is missing.
+                    .filter(|_| last.replace(record.group) < Some(record.group))
                     .ok_or_else(|| bad("the beginning holds a record that does not belong there"))?;
                 count += 1;
                 if is_first {

@@ -18,8 +18,12 @@ fn fifty_clusters_keep_their_promises_through_all_faults() {
 
 #[test]
 fn a_seed_gives_the_same_bytes_twice() {
-    let journal = || simulate(&["--seed", "2", "--journal"]).1;
-    let (first, second) = (journal(), journal());
+    let journal = |left_open: &str| {
+        let line = format!("exec \"$0\" --seed 2 --journal {left_open}");
+        let output = Command::new("sh").args(["-c", &line, env!("CARGO_BIN_EXE_simulate")]).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let (first, second) = (journal(""), journal("3</dev/null 7</dev/null"));
     assert!(first.lines().count() > 300 && first.contains("\ndigest "), "{first}");
     assert_eq!(first.lines().zip(second.lines()).find(|(first, second)| first != second), None);
 }

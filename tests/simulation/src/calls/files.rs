@@ -3,7 +3,7 @@
 use std::ffi::CStr;
 use std::os::fd::RawFd;
 
-use libc::{c_char, c_int, c_void, mode_t, off_t, size_t, ssize_t};
+use libc::{c_char, c_int, c_uint, c_void, mode_t, off_t, size_t, ssize_t};
 
 use super::{answer, bytes, done, length};
 use crate::world::{Called, wait, with};
@@ -42,6 +42,15 @@ instead! {
 
     fn opendir(path: *const c_char) -> *mut libc::DIR = |pass| {
         if is_hidden(path) { libc::opendir(c"".as_ptr()) } else { pass() }
+    };
+
+    // object_store writes inodes into texts. With more digits those would move on the heap, and a run goes by addresses.
+    fn statx(folder: c_int, path: *const c_char, flags: c_int, mask: c_uint, about: *mut libc::statx) -> c_int = |pass| {
+        let result = pass();
+        if result == 0 {
+            (*about).stx_ino |= 1 << 63;
+        }
+        result
     };
 
     fn write(fd: c_int, start: *const c_void, count: size_t) -> ssize_t = |pass| {

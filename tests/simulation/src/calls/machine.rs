@@ -23,6 +23,8 @@ pub(crate) fn isolate(command: &mut Command, worker: usize) {
         let mut files = std::mem::zeroed::<libc::rlimit>();
         libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut files);
         libc::setrlimit(libc::RLIMIT_NOFILE, &libc::rlimit { rlim_cur: files.rlim_max, ..files });
+        // Descriptors get the same numbers, whichever of them a shell has left open.
+        libc::syscall(libc::SYS_close_range, 3, c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC);
         // Some containers forbid this. Runs are as good then, but a seed may not repeat itself.
         libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
         Ok(())
