@@ -198,13 +198,14 @@ async fn snapshots_without_room(test: &str, is_first: bool) {
     tokio::time::sleep(Duration::from_secs(2)).await;
     load.stop().await;
     assert!(procs.nodes[2].runs(), "{}", procs.nodes[2].said());
-    disk.grow(2_048).unwrap();
     let made = async |procs: &Procs| {
         let metrics = procs.rest.text(procs.nodes[2].public, "/metrics").await.unwrap();
         let value = metrics.lines().find_map(|line| line.strip_prefix("bravo_raft_snapshots_total ")?.parse().ok());
         value.unwrap_or(0_u64)
     };
-    let (before, began) = (made(&procs).await, Instant::now());
+    let before = made(&procs).await;
+    disk.grow(2_048).unwrap();
+    let began = Instant::now();
     while made(&procs).await == before {
         assert!(began.elapsed() < Duration::from_secs(30), "there is room, and no snapshot");
         tokio::time::sleep(Duration::from_millis(200)).await;

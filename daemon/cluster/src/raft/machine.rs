@@ -303,6 +303,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
                 // The log stays behind the last one.
                 SnapshotPutOff { group, index: name.index }.emit();
                 *self.put_off.lock() = Some(Instant::now());
+                self.replica.usage.snapshot_is_owed();
                 return Ok(Snapshot { meta: read_meta(&last.file)?, snapshot: last.file });
             }
             (Err(error), _) => {

@@ -42,6 +42,11 @@ impl Usage {
         self.apply_ns_at_snapshot.store(self.apply_ns.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
+    /// That snapshot was not written, so one is due whether or not more is applied.
+    pub(super) fn snapshot_is_owed(&self) {
+        self.log_bytes.store(u64::MAX / 2, Ordering::Relaxed);
+    }
+
     /// What was applied since the last snapshot was begun, and is to be applied once more after a restart.
     fn replay(&self) -> (u64, Duration) {
         let then = self.apply_ns_at_snapshot.load(Ordering::Relaxed);
@@ -149,6 +154,15 @@ mod tests {
         assert!(is_due_on_a_full_disk(1) && !is_due_on_a_full_disk(0));
         assert!(is_due(101, 1, 1_000), "nor has a large one any log");
         assert!(is_due(11, 6, 60), "many small entries take long, whatever their bytes");
+    }
+
+    #[test]
+    fn a_snapshot_that_had_no_room_stays_due_until_the_next_one_begins() {
+        let usage = Usage::default();
+        usage.snapshot_is_owed();
+        assert!(is_snapshot_due(usage.replay(), 1 << 30, &(1 << 20..=1 << 40)));
+        usage.snapshot_begins();
+        assert!(!is_snapshot_due(usage.replay(), 0, &(0..=100)));
     }
 
     #[test]
