@@ -30,7 +30,7 @@ pub(super) struct KnownLeader {
     of_others: Mutex<(u64, NodeId)>,
     /// When this node last heard from the group's leader, or gave its vote.
     heard: Mutex<Instant>,
-    /// The last two nodes that were heard as leaders, the later one first, and when.
+    /// The last two nodes that were heard as leaders or learnt to lead, the later one first, and when.
     heard_last: Mutex<[Option<(NodeId, Instant)>; 2]>,
     /// When this node last sent a pre-vote.
     asked: Mutex<Option<Instant>>,
@@ -123,17 +123,21 @@ impl Replica {
         *self.known_leader.asked.lock() = Some(Instant::now());
     }
 
-    /// Whether the node was heard as the group's leader within this time.
+    /// Whether the node was heard as the group's leader within this time, or learnt to be it.
     pub(crate) fn has_heard(&self, leader: NodeId, within: Duration) -> bool {
         self.known_leader.heard_last.lock().iter().flatten().any(|(id, at)| *id == leader && at.elapsed() < within)
+    }
+
+    /// This node learns who leads. It may hand over again before it has sent anything here, and is not silent for that.
+    pub(crate) fn learn_of(&self, leader: NodeId) {
+        let mut last = self.known_leader.heard_last.lock();
+        *last = [Some((leader, Instant::now())), last[0].filter(|(id, _)| *id != leader).or(last[1])];
     }
 
     /// The group's leader said how far it has committed when its clock showed that. A node that was stopped for a while
     /// finds what was said meanwhile.
     pub(crate) fn hear_of(&self, leader: NodeId, committed: u64, said: Time) {
-        let mut last = self.known_leader.heard_last.lock();
-        *last = [Some((leader, Instant::now())), last[0].filter(|(id, _)| *id != leader).or(last[1])];
-        drop(last);
+        self.learn_of(leader);
         let ago = Duration::from_millis(self.clock.now().saturating_sub(said));
         self.known_leader.progress.hear(committed, self.applied(), Moment::now() - ago);
     }
@@ -152,6 +156,9 @@ impl Replica {
         let before = self.known_leader.id.load(Ordering::Acquire);
         if before != id && before != 0 {
             *self.known_leader.former.lock() = Some((before, Instant::now()));
+        }
+        if let Some(new) = leader.filter(|leader| ![before, self.node].contains(leader)) {
+            self.learn_of(new);
         }
         self.known_leader.id.store(id, Ordering::Release);
         self.known_leader.changes.send_if_modified(|seen| std::mem::replace(seen, id) != id);

@@ -153,6 +153,9 @@ impl Cluster {
                 {
                     Ok(Ok(Response::NotLeader(leader))) => {
                         hint = leader.filter(|leader| Some(*leader) != target);
+                        if let Some(leader) = hint.filter(|leader| *leader != self.node) {
+                            here.replica.learn_of(leader);
+                        }
                         format!("node {node} does not lead any more")
                     }
                     Ok(Ok(Response::Refused(refusal))) if may_be_done && refusal.code.changed_nothing() => {
@@ -224,7 +227,7 @@ impl Cluster {
         tokio::select! {
             biased;
             answer = self.request(node, request) => answer,
-            () = moved => Err(TransportError::Closed),
+            () = moved => Ok(Response::Unknown(format!("node {node} fell silent, and another one leads"))),
         }
     }
 }
