@@ -16,11 +16,6 @@ use flate2::read::GzDecoder;
 
 #[test]
 fn each_decoder_keeps_its_promises_for_its_corpus() {
-    // Not optimised, minijinja's parser takes 19 KB for a parenthesis. The fuzzer holds optimised code to tokio's 2 MiB.
-    std::thread::Builder::new().stack_size(8 << 20).spawn(replay_corpora).unwrap().join().unwrap();
-}
-
-fn replay_corpora() {
     for (name, target) in targets::ALL {
         let corpus = File::open(format!("{}/fuzz/corpus/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let (mut accepted, mut refused) = (0, 0);
