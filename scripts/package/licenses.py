@@ -1,4 +1,4 @@
-"""Prints the licences of all crates that are in Bravo's programs, each text once, as they ask for."""
+"""Prints the licences of all crates that are in Bravo's programs and of its dashboard's Preact, each text once, as they ask for."""
 
 import json
 import subprocess
@@ -7,6 +7,7 @@ from pathlib import Path
 
 PROGRAMS = ("bravo-daemon", "bravo-client")
 NAMES = ("LICENSE*", "LICENCE*", "COPYING*", "COPYRIGHT*", "NOTICE*", "license*")
+DASHBOARD = Path(__file__).parents[2] / "daemon/gateway/dashboard"
 
 
 def linked(metadata: dict) -> set[str]:
@@ -35,6 +36,8 @@ def main() -> None:
         }
         for text in sorted(texts) or ["(a text of its own is not in the crate)"]:
             crates_of.setdefault(text, []).append(crate)
+    preact = json.loads((DASHBOARD / "package.json").read_text())["dependencies"]["preact"]
+    crates_of.setdefault((DASHBOARD / "LICENSE-preact").read_text().strip(), []).append(f"preact {preact} (MIT)")
     for text, crates in crates_of.items():
         sys.stdout.write(f"{'=' * 100}\n" + "\n".join(crates) + f"\n\n{text}\n\n")
 

@@ -43,6 +43,7 @@ if ! diff --brief dist "$served"; then
     echo "the dashboard that nodes serve is not what its source builds: run daemon/gateway/dashboard/test.sh --build" >&2
     exit 1
 fi
+diff node_modules/preact/LICENSE "$root/daemon/gateway/dashboard/LICENSE-preact"
 if (($(cat dist/* | wc -c) > 300 * 1024)); then
     echo "the dashboard is larger than 300 KiB" >&2
     exit 1
