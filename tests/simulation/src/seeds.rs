@@ -17,6 +17,17 @@ use crate::verdict::Verdict;
 
 /// The variable that tells a process which seed to run.
 pub(crate) const ORDER: &str = "BRAVO_SIMULATE";
+/// All other variables of that process. It has one heap that keeps what was freed, and trusts none of this machine's
+/// certificate authorities, which each start of a node would read.
+const ENVIRONMENT: [(&str, &str); 3] = [
+    ("MALLOC_ARENA_MAX", "1"),
+    (
+        "GLIBC_TUNABLES",
+        "glibc.malloc.tcache_count=4096:glibc.malloc.trim_threshold=4000000000:glibc.malloc.mmap_threshold=33554432:\
+         glibc.malloc.top_pad=16777216",
+    ),
+    ("SSL_CERT_FILE", "/dev/null"),
+];
 /// A run that takes longer than this, really, spins without looking at a clock.
 const HANGS_AFTER: Duration = Duration::from_secs(600);
 
@@ -152,7 +163,7 @@ fn run_one(order: Order, worker: usize) -> anyhow::Result<(Verdict, String)> {
     // In memory where that can be had. Nothing is synced for real in either place.
     let folder = tempfile::Builder::new().prefix("bravo-").tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("simulate").env_clear().env(ORDER, order.to_string()).env("MALLOC_ARENA_MAX", "1");
+    command.arg0("simulate").env_clear().env(ORDER, order.to_string()).envs(ENVIRONMENT);
     command
         .current_dir(folder.path())
         .stdin(Stdio::null())
