@@ -1,5 +1,6 @@
 //! Targets that are damaged, down, or not the cluster's.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use super::*;
@@ -78,6 +79,53 @@ async fn an_old_head_from_a_deposed_leader_has_nothing_shipped_again() {
     let first = |file: &PathBuf| file.file_name().unwrap().to_str().unwrap().split('-').next().unwrap().to_owned();
     let firsts: Vec<_> = files(&target, "0/log").iter().map(first).collect();
     assert!(firsts.len() >= 2 && firsts.is_sorted_by(|one, next| one < next), "{firsts:?}");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rounds_that_fail_after_their_chunks_leave_no_more_copies_of_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = dir.path().join("target");
+    let node = Running::alone(&target, |_| {}).await;
+    node.enqueue().await;
+    node.shipped(&target).await;
+    // No entry's file can be written: a link that leads nowhere stands where its folder was.
+    let (log, aside) = (target.join("0/log"), dir.path().join("aside"));
+    let put_aside = async || {
+        let _ = fs::remove_dir_all(&aside);
+        fs::rename(&log, &aside).is_ok() & std::os::unix::fs::symlink("/dev/null/log", &log).is_ok()
+    };
+    until("the folder to be replaced", put_aside).await;
+    node.put_artifact("report").await;
+    let chunks = || if target.join("0/chunks").exists() { files(&target, "0/chunks") } else { Vec::new() };
+    until("a chunk to be copied", async || !chunks().is_empty()).await;
+    for _ in 0..5 {
+        node.enqueue().await;
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    let hash = |file: &PathBuf| file.file_name().unwrap().to_str().unwrap().split_once('-').unwrap().1.to_owned();
+    let hashes: Vec<_> = chunks().iter().map(hash).collect();
+    assert_eq!(hashes.iter().collect::<BTreeSet<_>>().len(), hashes.len(), "{:?}", chunks());
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_restart_with_an_earlier_clock_no_job_gets_a_time_that_is_shipped() {
+    let dir = tempfile::tempdir().unwrap();
+    let [target, data] = ["target", "data"].map(|name| dir.path().join(name));
+    let start = async || Running::alone(&target, |config| config.node.data_dir = data.clone()).await;
+    let node = start().await;
+    node.shipped(&target).await;
+    // No entry has this time, so the log does not tell it to the next start.
+    let ahead = clocks(&node.cluster).max().unwrap() + 3_600_000;
+    node.cluster.groups().iter().for_each(|group| group.replica.clock.at_least(ahead));
+    let before = node.shipped(&target).await;
+    node.stop().await;
+    let node = start().await;
+    until("the clocks to go on from the backup", async || clocks(&node.cluster).all(|now| now > before)).await;
+    let (job, after) = (node.enqueue().await, node.shipped(&target).await);
+    let archive = open(&target).await.unwrap();
+    assert_eq!([found(&archive, before, &[job]).await, found(&archive, after, &[job]).await], [[false], [true]]);
     node.stop().await;
 }
 
