@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use bravo_cluster::Cluster;
 use bravo_common::config::Config;
 use bravo_common::telemetry::{Telemetry, say_end};
+use bravo_common::time::next_beat;
 use bravo_gateway::Gateway;
 use bravo_services::otlp::Export;
 use futures_util::future::BoxFuture;
@@ -112,7 +113,7 @@ fn end_anyway(cluster: &Arc<Cluster>) {
     let cluster = cluster.clone();
     std::thread::spawn(move || {
         loop {
-            std::thread::sleep(HEALTH_EVERY);
+            std::thread::sleep(BROKEN_PATIENCE / 4);
             let of_groups = || cluster.groups().iter().find_map(|group| group.replica.failure());
             if let Some(failure) = cluster.tasks.failure().or_else(of_groups) {
                 std::thread::sleep(BROKEN_PATIENCE * 2);
@@ -125,7 +126,7 @@ fn end_anyway(cluster: &Arc<Cluster>) {
 
 async fn until_failure(node: &Node) -> String {
     loop {
-        tokio::time::sleep(HEALTH_EVERY).await;
+        tokio::time::sleep_until(next_beat(HEALTH_EVERY)).await;
         if let Some(failure) = node.failure() {
             return failure;
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bravo_common::ids::{META_GROUP, NodeId};
+use bravo_common::time::next_beat;
 use bravo_model::command::NodeRecord;
 use bravo_model::{Code, Command, Envelope, Refusal, view};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -36,7 +37,7 @@ pub(crate) async fn follow_members(cluster: Arc<Cluster>) {
         if !members.is_empty() {
             cluster.set_members(members, is_current);
         }
-        if let Ok(Err(_)) = tokio::time::timeout(CURRENT_LOOK, metrics.changed()).await {
+        if let Ok(Err(_)) = tokio::time::timeout_at(next_beat(CURRENT_LOOK), metrics.changed()).await {
             return;
         }
     }

@@ -48,6 +48,7 @@ use anyhow::Context;
 use bravo_common::config::Config;
 use bravo_common::reload;
 use bravo_common::telemetry::Telemetry;
+use bravo_common::time::next_beat;
 use bravo_services::Services;
 use bravo_services::otlp::Export;
 use tokio::net::TcpListener;
@@ -59,7 +60,7 @@ use service::{decisions, gauges, load, readiness};
 use tls::PublicTls;
 
 /// How often those who watch the health over gRPC are told.
-const HEALTH_EVERY: Duration = Duration::from_millis(250);
+const HEALTH_EVERY: Duration = Duration::from_millis(200);
 
 /// Reads the files that the gateway is started with: all that it says of them begins with the key that names them.
 pub fn load_files(config: &Config) -> [anyhow::Result<()>; 2] {
@@ -146,7 +147,7 @@ async fn report_health(app: Arc<App>, reporter: tonic_health::server::HealthRepo
             grpc::report(&reporter, serves).await;
             last = Some(serves);
         }
-        let _ = tokio::time::timeout(HEALTH_EVERY, app.drain.cancelled()).await;
+        let _ = tokio::time::timeout_at(next_beat(HEALTH_EVERY), app.drain.cancelled()).await;
     }
     grpc::farewell(reporter).await;
 }

@@ -11,6 +11,7 @@ use bravo_cluster::protocol::queries;
 use bravo_cluster::raft::group::Group;
 use bravo_cluster::{Cluster, Repeat};
 use bravo_common::ids::{META_GROUP, group_name, partition_group};
+use bravo_common::time::next_beat;
 use bravo_model::command::PreparedInput;
 use bravo_model::view::{self, Unprepared};
 use bravo_model::workflow::TemplateRef;
@@ -74,7 +75,7 @@ async fn run(cluster: Arc<Cluster>, group: Group, templates: Arc<Templates>, inp
             let prepare = |one| prepare(&cluster, &templates, group.replica.partition, one);
             futures_util::stream::iter(page).for_each_concurrent(AT_ONCE, prepare).await;
         }
-        let _ = tokio::time::timeout(LOOK_EVERY, told).await;
+        let _ = tokio::time::timeout_at(next_beat(LOOK_EVERY), told).await;
     }
 }
 

@@ -4,6 +4,8 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use bravo_common::time::next_beat;
+
 use super::group::Group;
 use super::replica::Replica;
 
@@ -114,7 +116,11 @@ pub async fn maintain(mut groups: Vec<Group>, memory_bytes_max: u64) {
     let mut applied = Duration::ZERO;
     while !groups.is_empty() {
         let before = std::mem::replace(&mut applied, groups.iter().map(|group| group.replica.apply_time()).sum());
-        tokio::time::sleep(if applied == before { MAINTENANCE_EVERY_IDLE } else { MAINTENANCE_EVERY }).await;
+        if applied == before {
+            tokio::time::sleep_until(next_beat(MAINTENANCE_EVERY_IDLE)).await;
+        } else {
+            tokio::time::sleep(MAINTENANCE_EVERY).await;
+        }
         let ceiling = ceiling(groups.iter().map(|group| group.replica.bytes()).collect(), memory_bytes_max);
         let mut running = Vec::with_capacity(groups.len());
         for group in groups {

@@ -16,7 +16,7 @@ use bravo_cluster::Cluster;
 use bravo_cluster::protocol::{Ended, GetRoster, Roster, RosterEntry, TellLeasesEnded};
 use bravo_common::config::Balancing;
 use bravo_common::ids::{GroupId, NodeId};
-use bravo_common::time::wall_clock;
+use bravo_common::time::{next_beat, wall_clock};
 use bravo_model::reply::LeasesEnded;
 use bravo_model::{Name, Time};
 use futures_util::future::join_all;
@@ -368,7 +368,7 @@ pub(super) fn roster(workers: &Workers, known: u64) -> Roster {
 pub(super) async fn run(dispatch: Arc<Dispatch>) {
     let Dispatch { balance, cluster, workers, .. } = &*dispatch;
     let interval = || {
-        let mut rounds = tokio::time::interval(ROUND);
+        let mut rounds = tokio::time::interval_at(next_beat(ROUND), ROUND);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         rounds
     };

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bravo_common::ids::META_GROUP;
+use bravo_common::time::next_beat;
 use futures_util::FutureExt;
 
 use super::Scaling;
 use super::brain::Brain;
 
 /// How often it is looked who leads.
-const WATCH_EVERY: Duration = Duration::from_millis(250);
+const WATCH_EVERY: Duration = Duration::from_millis(200);
 /// Time that the leader before has to hand on what it learned.
 const SETTLE: Duration = Duration::from_secs(2);
 
@@ -19,7 +20,7 @@ pub(super) async fn run(scaling: Arc<Scaling>) {
     let cluster = &scaling.cluster;
     let (mut since, mut next) = (None, Instant::now());
     loop {
-        tokio::time::sleep(WATCH_EVERY).await;
+        tokio::time::sleep_until(next_beat(WATCH_EVERY)).await;
         let now = Instant::now();
         if !cluster.leads(META_GROUP) {
             (since, next) = (None, now);

@@ -10,11 +10,12 @@ use std::time::{Duration, Instant};
 
 use bravo_cluster::raft::group::Group;
 use bravo_cluster::{Cluster, Repeat};
+use bravo_common::time::next_beat;
 use bravo_model::schedule::{NewTimetable, Timetables};
 use bravo_model::view::{self, TicksWanted};
 use bravo_model::{Code, Command, Envelope, Refusal, limits, rules};
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 
 use crate::schedules::calendar::Calendar;
 
@@ -89,7 +90,7 @@ async fn run(schedules: Arc<Schedules>, group: Group) {
                 tracing::debug!(partition, detail = refusal.detail, "schedules wait for their ticks");
             }
         }
-        let _ = timeout(LOOK_EVERY, told).await;
+        let _ = timeout_at(next_beat(LOOK_EVERY), told).await;
     }
 }
 
