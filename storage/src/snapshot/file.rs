@@ -49,7 +49,7 @@ impl SnapshotFile {
         is_read: fn(&Self) -> bool,
     ) -> Result<Option<Self>, SnapshotError> {
         let Some(newest) = names.last() else { return Ok(None) };
-        let checked = Self::open_unverified(&newest.path(folder), *newest, &[]).and_then(|file| {
+        let checked = Self::open_unverified(&newest.path(folder), *newest).and_then(|file| {
             if is_read(&file) {
                 file.verify()?;
             }
@@ -73,17 +73,17 @@ impl SnapshotFile {
     /// is. Blocks.
     pub fn publish(self) -> Result<Self, SnapshotError> {
         let Some(temp) = &self.unnamed else { return Ok(self) };
-        let path = temp.publish(self.name(), &self.leans_on())?;
-        Self::open_unverified(&path, self.name(), &[])
+        Self::of_source(temp.publish(self.name(), &self.leans_on())?, &[])
+    }
+
+    /// Opens a file, and reads what is around its rows.
+    pub(super) fn open_unverified(path: &Path, name: SnapshotName) -> Result<Self, SnapshotError> {
+        Self::of_source(Source::open(path, name)?, &[])
     }
 
     /// Reads what is around the rows. Files that it leans on and that are not `known` must lie beside it.
-    pub(super) fn open_unverified(
-        path: &Path,
-        name: SnapshotName,
-        known: &[Arc<Source>],
-    ) -> Result<Self, SnapshotError> {
-        let own = Source::open(path, name)?;
+    pub(super) fn of_source(own: Arc<Source>, known: &[Arc<Source>]) -> Result<Self, SnapshotError> {
+        let path = &own.path;
         let header = format::read_header(&mut BufReader::new(own.extent(0, own.bytes)), path)?;
         if own.bytes < (header.bytes.len() + TRAILER_BYTES) as u64 {
             return Err(SnapshotError::damaged(path, "it ends before its trailer"));
@@ -124,7 +124,7 @@ impl SnapshotFile {
 
     /// An error unless a start would find its files and read their index, or else a newer snapshot.
     pub fn check_files(&self) -> Result<(), SnapshotError> {
-        let Err(error) = Self::open_unverified(self.path(), self.name(), &[]) else { return Ok(()) };
+        let Err(error) = Self::open_unverified(self.path(), self.name()) else { return Ok(()) };
         let names = temp::names(self.path().parent().unwrap_or(Path::new(".")), |_| {})?;
         if names.last().is_some_and(|newest| *newest > self.name()) { Ok(()) } else { Err(error) }
     }

@@ -43,7 +43,7 @@ impl SnapshotReceiver {
     /// Checks the whole file and makes it durable. It counts only once it is [published](SnapshotFile::publish).
     /// Blocks.
     pub fn finish(self) -> Result<SnapshotFile, SnapshotError> {
-        let mut received = SnapshotFile::open_unverified(&self.temp.path, self.name, &[])?;
+        let mut received = SnapshotFile::open_unverified(&self.temp.path, self.name)?;
         received.verify()?;
         self.temp.sync()?;
         received.unnamed = Some(Arc::new(self.temp));

@@ -20,8 +20,13 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn open(path: &Path, name: SnapshotName) -> Result<Arc<Self>, SnapshotError> {
-        let file = File::open(path).map_err(SnapshotError::io("open", path))?;
-        let bytes = file.metadata().map_err(SnapshotError::io("open", path))?.len();
+        Self::open_as(path, path, name)
+    }
+
+    /// Opens a file that is about to be at `path`.
+    pub(super) fn open_as(now: &Path, path: &Path, name: SnapshotName) -> Result<Arc<Self>, SnapshotError> {
+        let file = File::open(now).map_err(SnapshotError::io("open", now))?;
+        let bytes = file.metadata().map_err(SnapshotError::io("open", now))?.len();
         Ok(Arc::new(Self { name, path: path.to_owned(), bytes, file }))
     }
 

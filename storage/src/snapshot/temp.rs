@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bravo_model::planted::Bug;
@@ -12,6 +13,7 @@ use rustix::io::retry_on_intr;
 
 use super::error::SnapshotError;
 use super::name::SnapshotName;
+use super::source::Source;
 
 const SUFFIX: &str = ".tmp";
 static NEXT: AtomicU64 = AtomicU64::new(0);
@@ -55,18 +57,20 @@ impl Temp {
         &self,
         name: SnapshotName,
         leans_on: &BTreeSet<SnapshotName>,
-    ) -> Result<PathBuf, SnapshotError> {
+    ) -> Result<Arc<Source>, SnapshotError> {
         if !Bug::SnapshotNotSynced.is_planted() {
             self.sync()?;
         }
         let path = name.path(&self.folder);
+        // Before it has its name: a newer snapshot from the leader may remove that at once.
+        let source = Source::open_as(&self.path, &path, name)?;
         fs::rename(&self.path, &path).map_err(SnapshotError::io("rename", &self.path))?;
         self.published.store(true, Ordering::Relaxed);
         if !Bug::SnapshotNameNotSynced.is_planted() {
             sync_folder(&self.folder)?;
         }
         remove_older(&self.folder, name, leans_on);
-        Ok(path)
+        Ok(source)
     }
 }
 

@@ -137,8 +137,8 @@ impl Unfinished {
         };
         draft.take_over_small_files()?;
         draft.write_index()?;
-        let path = draft.temp.publish(name, &draft.leaned.keys().copied().collect())?;
-        SnapshotFile::open_unverified(&path, name, &draft.sources())
+        let own = draft.temp.publish(name, &draft.leaned.keys().copied().collect())?;
+        SnapshotFile::of_source(own, &draft.sources())
     }
 }
 

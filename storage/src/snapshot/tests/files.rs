@@ -66,6 +66,19 @@ fn a_state_comes_back_from_its_snapshot_and_older_ones_go() {
 }
 
 #[test]
+fn a_snapshot_is_whole_though_a_newer_one_removes_it_as_it_gets_its_name() {
+    let (dir, rows) = (tempfile::tempdir().unwrap(), frozen(3));
+    for index in (0..200).step_by(2) {
+        let begin = |index| SnapshotWriter::begin(dir.path(), 0, SnapshotName::new(index, 1), b"", &rows, None);
+        let (older, newer) = (begin(index).unwrap(), begin(index + 1).unwrap());
+        std::thread::scope(|threads| {
+            threads.spawn(|| newer.finish().unwrap());
+            older.finish().unwrap().verify().unwrap();
+        });
+    }
+}
+
+#[test]
 fn every_truncation_and_every_flipped_bit_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let snapshot =
