@@ -12,7 +12,7 @@ pub fn wall_clock() -> Time {
 }
 
 /// When a loop of this period looks next, at most a period from now. All count from one moment, so loops whose periods are
-/// multiples of each other wake the process together: waking is most of what an idle node costs.
+/// multiples of each other wake the process together.
 pub fn next_beat(period: Duration) -> Instant {
     static FIRST: LazyLock<Instant> = LazyLock::new(Instant::now);
     beat_after(*FIRST, Instant::now(), period)
