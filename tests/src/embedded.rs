@@ -112,8 +112,12 @@ impl Embedded {
         self.configs.push(config);
         self.nodes.push(None);
         self.start_node(self.configs.len() - 1).await?;
-        let added = self.cluster(0).add_member(id, member).await;
-        added.map_err(|refusal| anyhow::anyhow!("{refusal:?}"))
+        let until = Instant::now() + Duration::from_secs(60);
+        while let Err(refusal) = self.cluster(0).add_member(id, member.clone()).await {
+            anyhow::ensure!(refusal.retry_after_ms.is_some() && Instant::now() < until, "{refusal:?}");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        Ok(())
     }
 
     /// Stops a node in good order.

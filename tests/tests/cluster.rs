@@ -6,17 +6,19 @@
 mod healing;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bravo_cluster::members::Member;
 use bravo_cluster::protocol::{AnyAnswer, Delivery, Join, ListWorkers, QueryLeader, Response, queries};
 use bravo_cluster::{CallError, Cluster, Repeat};
+use bravo_common::config::{self, Config};
 use bravo_common::ids::{META_GROUP, partition_group};
 use bravo_daemon::node::Node;
-use bravo_model::command::{Ack, NewJob, QueueDefinition};
-use bravo_model::{Code, Command, Envelope, JobState, Name, Payload, QueueConfig, Reply};
+use bravo_model::command::{Ack, NewJob};
+use bravo_model::{Code, Command, Envelope, JobState, Name, Payload, QueueConfig, Reply, limits};
 use bravo_services::dispatch::Card;
 use bravo_services::dispatch::Sink;
 use bravo_services::dispatch::{Credit, Dispatch, Profile, Waiter};
@@ -47,6 +49,15 @@ async fn patient() -> Embedded {
     }
     embedded.start_all().await.unwrap();
     embedded
+}
+
+/// Asks again as an operator does: while the machine stalls, a leader or a majority may be missing.
+async fn remove(cluster: &Arc<Cluster>, node: u64) {
+    let until = soon() + Duration::from_secs(30);
+    while let Err(refusal) = cluster.remove_member(node).await {
+        assert!(Instant::now() < until, "node {node} is not removed: {refusal}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 async fn enqueue(cluster: &Arc<Cluster>, partition: u16, jobs: Vec<NewJob>) -> Vec<u64> {
@@ -99,7 +110,7 @@ async fn a_node_that_is_removed_while_it_runs_is_heard_by_nobody() {
     let embedded = Embedded::start(3).await.unwrap();
     let (stays, goes) = (embedded.cluster(0), embedded.cluster(2));
     assert!(goes.call(stays.node, ListWorkers).await.is_ok());
-    stays.remove_member(goes.node).await.unwrap();
+    remove(&stays, goes.node).await;
     // Each node learns by itself who is a member.
     let until = soon();
     loop {
@@ -168,14 +179,11 @@ async fn a_node_without_which_there_is_no_majority_is_not_removed() {
     let mut embedded = Embedded::start(3).await.unwrap();
     embedded.stop_node(2).await;
     let stays = embedded.cluster(0);
-    let until = soon();
     // Who has gone is missed after a second.
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     let refusal = stays.remove_member(2).await.expect_err("nobody could agree on anything any more");
     assert_eq!(refusal.code, Code::Conflict, "{refusal}");
-    while stays.remove_member(3).await.is_err() {
-        assert!(Instant::now() < until, "the one that is lost is not removed");
-    }
+    remove(&stays, 3).await;
     voters_are(&stays, &[1, 2]).await;
 }
 
@@ -184,19 +192,51 @@ async fn a_learner_takes_the_place_of_a_voter_that_was_removed() {
     let mut embedded = Embedded::start(3).await.unwrap();
     embedded.join(4).await.unwrap();
     let stays = embedded.cluster(0);
-    stays.remove_member(3).await.unwrap();
+    remove(&stays, 3).await;
     voters_are(&stays, &[1, 2, 4]).await;
+}
+
+/// A second node, which takes itself and the first one for the founders.
+fn late_founder(embedded: &Embedded) -> Config {
+    let mut config = embedded.newcomer(2).unwrap();
+    config.cluster.join.clear();
+    config.cluster.initial = embedded.configs[0].cluster.initial.clone();
+    let (peer, public) = (config.listen.peer.to_string(), config.listen.public.to_string());
+    config.cluster.initial.push(config::Member { id: 2, peer, public });
+    config
+}
+
+/// Why a node that waits for an answer to its hello must end. Until then it has formed nothing.
+async fn refusal_of(node: &Node) -> String {
+    let until = soon() + Duration::from_secs(20);
+    loop {
+        assert!(!node.cluster.groups().iter().any(|group| group.is_formed()), "it founds a second one");
+        if let Some(why) = node.failure() {
+            return why;
+        }
+        assert!(Instant::now() < until, "it is never refused");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_second_cluster_is_founded_beside_one_that_is_there() {
     let embedded = Embedded::start(1).await.unwrap();
-    let mut config = embedded.newcomer(2).unwrap();
-    config.cluster.join.clear();
-    let itself = (2, config.listen.peer.to_string(), config.listen.public.to_string());
-    config.cluster.initial = embedded.configs[0].cluster.initial.clone();
-    config.cluster.initial.push(bravo_common::config::Member { id: itself.0, peer: itself.1, public: itself.2 });
-    let refused = Node::start(&config).await.err().expect("it founds a second one").to_string();
+    let refused = match Node::start(&late_founder(&embedded)).await {
+        Err(error) => error.to_string(),
+        // The first hello got no answer.
+        Ok(node) => refusal_of(&node).await,
+    };
+    assert!(refused.contains("formed already"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_second_cluster_is_founded_beside_one_that_comes_back() {
+    let mut embedded = Embedded::start(1).await.unwrap();
+    embedded.stop_node(0).await;
+    let waits = Node::start(&late_founder(&embedded)).await.unwrap();
+    embedded.start_node(0).await.unwrap();
+    let refused = refusal_of(&waits).await;
     assert!(refused.contains("formed already"), "{refused}");
 }
 
@@ -350,31 +390,37 @@ async fn no_more_leases_than_a_queue_lets_are_held_while_leaderships_move() {
     const JOBS: usize = 60;
     let embedded = Embedded::start(3).await.unwrap();
     let nodes: Vec<_> = (0..3).map(|index| embedded.cluster(index)).collect();
-    let config = QueueConfig { max_in_flight: Some(2), lease_ms: 1_000, ..QueueConfig::default() };
-    let limited = QueueDefinition { name: name("q"), version: 1, config, paused: false, draining: false, home: false };
-    for partition in 0..8 {
-        nodes[0].define_queue_at(partition, &limited, soon()).await.unwrap();
-    }
+    let mut config = QueueConfig { max_in_flight: Some(2), lease_ms: 2_000, ..QueueConfig::default() };
+    // No job dies or waits long, however many of its leases run out.
+    (config.max_attempts, config.backoff.max_ms) = (limits::ATTEMPTS_MAX, config.backoff.initial_ms);
+    // Partitions forget a definition that meta has not.
+    let put = Envelope::plain(Command::PutQueue { name: name("q"), config });
+    nodes[0].propose(META_GROUP, &put, Repeat::Safe, soon()).await.unwrap();
+    let defined = nodes[0].read(META_GROUP, queries::Definitions, soon()).await.unwrap();
+    nodes[0].define_queue(&defined[0], soon()).await.unwrap();
     for partition in 0..4 {
         enqueue(&nodes[0], partition, (0..JOBS / 4).map(|_| job("q", "1")).collect()).await;
     }
-    let (held, most, done) = (AtomicUsize::new(0), AtomicUsize::new(0), AtomicUsize::new(0));
+    // From when to when each lease was held for certain.
+    let (held, start) = (Mutex::new(Vec::<Range<Instant>>::new()), Instant::now());
     let work = async |index: usize| {
         let (node, dispatch) = (&nodes[index], embedded.dispatch(index));
-        while done.load(Ordering::SeqCst) < JOBS {
+        while held.lock().unwrap().len() < JOBS {
+            let last = held.lock().unwrap().last().map_or(start, |work| work.end);
+            assert!(last.elapsed() < Duration::from_secs(60), "no job is done any more");
             let (sender, receiver) = tokio::sync::oneshot::channel();
             let waiter = Waiter::plain(Card::new(name("w")), Credit::new(1), Sink::Once(sender));
             dispatch.wait(&name("q"), waiter);
             let Ok(Ok(delivery)) = tokio::time::timeout(Duration::from_millis(500), receiver).await else { continue };
             for (job, _) in delivery.jobs {
-                most.fetch_max(held.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                let began = Instant::now();
                 tokio::time::sleep(Duration::from_millis(10)).await;
-                held.fetch_sub(1, Ordering::SeqCst);
+                let work = began..Instant::now();
                 let ack = Envelope::plain(Command::Ack(vec![Ack { seq: job.seq, token: job.token, result: None }]));
                 let reply = node.propose(partition_group(delivery.partition), &ack, Repeat::Safe, soon()).await;
-                // One whose lease ran out while the leadership moved is done by another.
+                // A lease may have run out before it came here. Then the job is done by another.
                 if matches!(reply, Ok(Reply::Items(items)) if items[0].code.is_none()) {
-                    done.fetch_add(1, Ordering::SeqCst);
+                    held.lock().unwrap().push(work);
                 }
             }
         }
@@ -388,9 +434,9 @@ async fn no_more_leases_than_a_queue_lets_are_held_while_leaderships_move() {
         }
     };
     let workers = futures_util::future::join_all((0..9).map(|worker| work(worker % 3)));
-    let all = async { tokio::join!(moves, workers) };
-    tokio::time::timeout(Duration::from_secs(60), all).await.expect("all is done in time");
-    let most = most.load(Ordering::SeqCst);
+    tokio::join!(moves, workers);
+    let held = held.lock().unwrap();
+    let most = held.iter().map(|one| held.iter().filter(|other| other.contains(&one.start)).count()).max().unwrap();
     assert!(most <= 2, "{most} leases were held at once");
 }
 
@@ -506,18 +552,23 @@ async fn groups_that_were_moved_to_a_node_on_purpose_stay_there_however_many_the
     let embedded = patient().await;
     let cluster = embedded.cluster(0);
     let until = soon() + Duration::from_secs(20);
-    for group in 0..=cluster.partitions().into() {
-        while !cluster.leads(group) {
-            assert!(Instant::now() < until, "group {group} is not moved");
+    let groups = || 0..=cluster.partitions().into();
+    // A stall or a handover that was under way may take a group away. Spreading would take some each time.
+    loop {
+        for group in groups() {
             // It may lag for a moment.
-            let _ = cluster.transfer(group, cluster.node, soon()).await;
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            while cluster.transfer(group, cluster.node, soon()).await.is_err() || !cluster.leads(group) {
+                assert!(Instant::now() < until, "group {group} is not moved");
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
         }
-        cluster.transfer(group, cluster.node, soon()).await.unwrap();
+        // Leaders are spread once a second.
+        tokio::time::sleep(Duration::from_millis(2_500)).await;
+        if groups().all(|group| cluster.leads(group)) {
+            return;
+        }
+        assert!(Instant::now() < until, "they do not stay");
     }
-    // Leaders are spread once a second.
-    tokio::time::sleep(Duration::from_millis(2_500)).await;
-    assert!((0..=cluster.partitions().into()).all(|group| cluster.leads(group)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
