@@ -189,7 +189,7 @@ async fn a_node_without_which_there_is_no_majority_is_not_removed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_takes_the_place_of_a_voter_that_was_removed() {
-    let mut embedded = Embedded::start(3).await.unwrap();
+    let mut embedded = patient().await;
     embedded.join(4).await.unwrap();
     let stays = embedded.cluster(0);
     remove(&stays, 3).await;
@@ -405,13 +405,11 @@ async fn no_more_leases_than_a_queue_lets_are_held_while_leaderships_move() {
     let (held, start) = (Mutex::new(Vec::<Range<Instant>>::new()), Instant::now());
     let work = async |index: usize| {
         let (node, dispatch) = (&nodes[index], embedded.dispatch(index));
-        while held.lock().unwrap().len() < JOBS {
-            let last = held.lock().unwrap().last().map_or(start, |work| work.end);
-            assert!(last.elapsed() < Duration::from_secs(60), "no job is done any more");
+        loop {
             let (sender, receiver) = tokio::sync::oneshot::channel();
             let waiter = Waiter::plain(Card::new(name("w")), Credit::new(1), Sink::Once(sender));
             dispatch.wait(&name("q"), waiter);
-            let Ok(Ok(delivery)) = tokio::time::timeout(Duration::from_millis(500), receiver).await else { continue };
+            let Ok(Ok(delivery)) = tokio::time::timeout_at(soon().into(), receiver).await else { continue };
             for (job, _) in delivery.jobs {
                 let began = Instant::now();
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -432,9 +430,17 @@ async fn no_more_leases_than_a_queue_lets_are_held_while_leaderships_move() {
             nodes[0].transfer(group, to.node, soon()).await.unwrap();
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
+        while held.lock().unwrap().len() < JOBS {
+            let last = held.lock().unwrap().last().map_or(start, |work| work.end);
+            assert!(last.elapsed() < Duration::from_secs(60), "no job is done any more");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
     };
     let workers = futures_util::future::join_all((0..9).map(|worker| work(worker % 3)));
-    tokio::join!(moves, workers);
+    tokio::select! {
+        () = moves => {}
+        _ = workers => unreachable!("workers go on"),
+    }
     let held = held.lock().unwrap();
     let most = held.iter().map(|one| held.iter().filter(|other| other.contains(&one.start)).count()).max().unwrap();
     assert!(most <= 2, "{most} leases were held at once");
@@ -573,7 +579,7 @@ async fn groups_that_were_moved_to_a_node_on_purpose_stay_there_however_many_the
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_that_join_become_voters() {
-    let mut embedded = Embedded::start(3).await.unwrap();
+    let mut embedded = patient().await;
     let voters = |embedded: &Embedded| -> Vec<usize> {
         let cluster = embedded.cluster(0);
         cluster.groups()[1..].iter().map(|group| group.voters().len()).collect()
