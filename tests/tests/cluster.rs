@@ -15,7 +15,7 @@ use bravo_cluster::members::Member;
 use bravo_cluster::protocol::{AnyAnswer, Delivery, Join, ListWorkers, QueryLeader, Response, queries};
 use bravo_cluster::{CallError, Cluster, Repeat};
 use bravo_common::config::{self, Config};
-use bravo_common::ids::{META_GROUP, partition_group};
+use bravo_common::ids::{GroupId, META_GROUP, partition_group};
 use bravo_daemon::node::Node;
 use bravo_model::command::{Ack, NewJob};
 use bravo_model::{Code, Command, Envelope, JobState, Name, Payload, QueueConfig, Reply, limits};
@@ -57,6 +57,14 @@ async fn remove(cluster: &Arc<Cluster>, node: u64) {
     while let Err(refusal) = cluster.remove_member(node).await {
         assert!(Instant::now() < until, "node {node} is not removed: {refusal}");
         tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Asks again while the group is without a leader.
+async fn transfer(cluster: &Cluster, group: GroupId, to: u64) {
+    let until = soon();
+    while let Err(refusal) = cluster.transfer(group, to, until).await {
+        assert!(refusal.code == Code::NoLeader && Instant::now() < until, "{refusal}");
     }
 }
 
@@ -140,7 +148,7 @@ async fn voters_are(cluster: &Cluster, wanted: &[u64]) {
 async fn a_node_that_is_asked_to_remove_itself_leaves_every_group() {
     let embedded = Embedded::start(3).await.unwrap();
     let (stays, goes) = (embedded.cluster(0), embedded.cluster(2));
-    goes.remove_member(goes.node).await.unwrap();
+    remove(&goes, goes.node).await;
     voters_are(&stays, &[1, 2]).await;
     stays.remove_member(goes.node).await.expect("what is done may be asked for again");
 }
@@ -322,7 +330,7 @@ async fn who_hands_leadership_over_answers_no_read_that_misses_what_the_next_lea
         async move {
             for to in nodes.iter().cycle().take(24) {
                 let before = answers.load(Ordering::Relaxed);
-                nodes[0].transfer(group, to.node, soon()).await.unwrap();
+                transfer(&nodes[0], group, to.node).await;
                 // If it does not come to lead, as it lags, another one does.
                 let moved = async {
                     while answers.load(Ordering::Relaxed) < before + 3 {
@@ -375,7 +383,7 @@ async fn what_may_not_be_proposed_twice_is_answered_while_leadership_moves() {
     });
     let producers: Vec<_> = producers.collect();
     for to in nodes.iter().cycle().take(20) {
-        nodes[0].transfer(group, to.node, soon()).await.unwrap();
+        transfer(&nodes[0], group, to.node).await;
         tokio::time::sleep(Duration::from_millis(200)).await;
         moved.fetch_add(1, Ordering::Relaxed);
     }
@@ -427,7 +435,7 @@ async fn no_more_leases_than_a_queue_lets_are_held_while_leaderships_move() {
         for (n, to) in nodes.iter().cycle().take(24).enumerate() {
             let home = bravo_cluster::homes::queue_home(&name("q"), 8);
             let group = partition_group(if n % 2 == 0 { home } else { (n / 2 % 4) as u16 });
-            nodes[0].transfer(group, to.node, soon()).await.unwrap();
+            transfer(&nodes[0], group, to.node).await;
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         while held.lock().unwrap().len() < JOBS {
