@@ -31,6 +31,8 @@ async fn start(nodes: u16, scrub_interval_ms: u64) -> Embedded {
     let mut embedded = Embedded::prepare(nodes).unwrap();
     for config in &mut embedded.configs {
         config.cluster.partitions = 1;
+        // No leader is deposed because the machine stalls.
+        (config.raft.election_timeout_min_ms, config.raft.election_timeout_max_ms) = (2_000, 2_500);
         (config.storage.scrub_interval_ms, config.storage.scrub_bytes_per_second) = (scrub_interval_ms, 256 << 20);
     }
     embedded.start_all().await.unwrap();

@@ -50,9 +50,9 @@ async fn a_project_has_as_many_jobs_as_its_quota_says_and_others_any_number() {
 
 #[tokio::test]
 async fn children_of_a_run_count_for_the_quota_of_its_project() {
-    quota("parents", json!({"jobs_max": 2})).await.ok();
-    post("/api/v1/jobs", json!({"queue": "quota-parents", "project_id": "parents"}).to_string()).await.ok();
-    let (id, run) = crate::runs::next("quota-parents").await;
+    quota("exceeds", json!({"jobs_max": 2})).await.ok();
+    post("/api/v1/jobs", json!({"queue": "quota-exceeds", "project_id": "exceeds"}).to_string()).await.ok();
+    let (id, run) = crate::runs::next("quota-exceeds").await;
     let child = |key: &str| json!({"key": key, "job": {"queue": "quotas"}});
     let jobs = json!({"lease_token": run["lease_token"], "jobs": (["a", "b", "c"].map(child))});
     assert_eq!(post(&format!("/api/v1/jobs/{id}/children"), jobs.to_string()).await.code(), "rate_limited");
