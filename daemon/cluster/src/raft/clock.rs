@@ -18,8 +18,13 @@ use parking_lot::Mutex;
 
 use super::moment::Moment;
 
-/// The wall clock may speed up or slow down the state's time by one part in this many.
-const PULL_SHARE: Time = 100;
+/// The wall clock may speed up or slow down the state's time by one part in this many: 1 %, less room for the drift of
+/// the node's own clock.
+const PULL_SHARE: Time = 110;
+/// Milliseconds that one pull gains or loses at most, so that it ends soon when its leader is deposed.
+const PULL_MAX: i64 = 10;
+/// A replica that is ahead of its leader is slower by one part in this many.
+const YIELD_SHARE: Time = 100;
 /// What a node's wall clock showed counts for so long.
 const WALL_KNOWN: Duration = Duration::from_secs(60);
 
@@ -32,6 +37,8 @@ struct Inner {
     /// The state's time at `since`.
     base: Time,
     since: Moment,
+    /// Milliseconds that it gains from then on, one at a time; loses, if negative.
+    pull: i64,
     /// When another replica last told the time.
     told: Moment,
     /// Whether one has since this process started.
@@ -85,8 +92,7 @@ impl Heard {
 
 impl Default for StateClock {
     fn default() -> Self {
-        let now = Moment::now();
-        Self { inner: Mutex::new(Inner { base: 0, since: now, told: now, heard: false, walls: BTreeMap::new() }) }
+        Self { inner: Mutex::new(Inner::new(Moment::now())) }
     }
 }
 
@@ -146,29 +152,37 @@ impl StateClock {
         self.now()
     }
 
-    /// The leader calls this regularly: it moves the state's time a little towards the median of the wall clocks.
+    /// The leader calls this regularly: the state's time goes on towards the median of the wall clocks.
     pub fn pull(&self) {
         let now = Moment::now();
-        let mut inner = self.inner.lock();
-        let most = inner.most(now) as i64;
-        if most == 0 {
-            return;
-        }
-        let shown = inner.now(now);
-        let drift = inner.wall(wall_clock(), now) as i64 - shown as i64;
-        inner.set(shown.saturating_add_signed(drift.clamp(-most, most)), now);
+        self.inner.lock().pull(wall_clock(), now);
     }
 }
 
 impl Inner {
+    fn new(now: Moment) -> Self {
+        Self { base: 0, since: now, pull: 0, told: now, heard: false, walls: BTreeMap::new() }
+    }
+
     fn now(&self, now: Moment) -> Time {
-        self.base + now.since(self.since).as_millis() as Time
+        let most = (self.passed(now) / PULL_SHARE) as i64;
+        (self.base + self.passed(now)).saturating_add_signed(self.pull.clamp(-most, most))
+    }
+
+    /// Changes the speed, and never the time: a step would shorten what began just before it by more than its share.
+    fn pull(&mut self, own: Time, now: Moment) {
+        // The last pull has had no effect yet.
+        if self.passed(now) < PULL_SHARE {
+            return;
+        }
+        self.set(self.now(now), now);
+        self.pull = (self.wall(own, now) as i64 - self.base as i64).clamp(-PULL_MAX, PULL_MAX);
     }
 
     /// The leader's time may have taken seconds to arrive. A replica that is ahead of it slows its clock down, and
     /// never sets it back.
     fn follow(&mut self, leader: Time, now: Moment) {
-        let (shown, most) = (self.now(now), self.most(now));
+        let (shown, most) = (self.now(now), self.passed(now) / YIELD_SHARE);
         if leader >= shown || !self.heard {
             self.set(leader, now);
         } else if most > 0 {
@@ -189,14 +203,15 @@ impl Inner {
         walls.get((walls.len() - 1) / 2).copied().unwrap_or(own)
     }
 
-    /// How much the time may be sped up or slowed down by now.
-    fn most(&self, now: Moment) -> Time {
-        now.since(self.since).as_millis() as Time / PULL_SHARE
+    /// Milliseconds of this node's own clock since the time was set.
+    fn passed(&self, now: Moment) -> Time {
+        now.since(self.since).as_millis() as Time
     }
 
     fn set(&mut self, time: Time, now: Moment) {
         self.base = time;
         self.since = now;
+        self.pull = 0;
     }
 }
 
@@ -261,7 +276,7 @@ mod tests {
     fn a_clock_that_was_not_heard_of_for_a_minute_does_not_count() {
         let start = Moment::now();
         let walls = BTreeMap::from([(2, (9_000, start)), (3, (9_000, start))]);
-        let clock = Inner { base: 0, since: start, told: start, heard: false, walls };
+        let clock = Inner { walls, ..Inner::new(start) };
         assert_eq!(clock.wall(5_000, start + Duration::from_secs(1)), 10_000);
         assert_eq!(clock.wall(5_000, start + Duration::from_secs(60)), 5_000);
     }
@@ -283,7 +298,7 @@ mod tests {
     fn what_comes_late_slows_the_clock_down_and_does_not_turn_it_back() {
         let start = Moment::now();
         let at = |ms| start + Duration::from_millis(ms);
-        let mut clock = Inner { base: 0, since: start, told: start, heard: false, walls: BTreeMap::new() };
+        let mut clock = Inner::new(start);
         clock.follow(500_000, start);
         // Said four seconds ago, on a link that was cut meanwhile. Whoever leads next goes on from here.
         clock.follow(496_050, at(50));
@@ -292,6 +307,29 @@ mod tests {
         assert_eq!(clock.now(at(200)), 500_198);
         clock.follow(500_300, at(300));
         assert_eq!(clock.now(at(300)), 500_300);
+    }
+
+    #[test]
+    fn the_wall_clock_pulls_without_a_step_and_by_at_most_a_hundredth_of_any_span() {
+        for (ahead, every) in [(100, 20), (100, 500), (100, 3_000), (-100, 20), (-100, 500), (-100, 3_000)] {
+            let start = Moment::now();
+            let wall = |ms: Time| (500_000 + ms).saturating_add_signed(ahead);
+            let mut clock = Inner { base: 500_000, ..Inner::new(start) };
+            let mut shown = Vec::new();
+            for ms in 0..40_000 {
+                let now = start + Duration::from_millis(ms);
+                if ms % every == 0 {
+                    clock.pull(wall(ms), now);
+                }
+                shown.push(clock.now(now));
+            }
+            assert!(shown.is_sorted(), "it goes back");
+            for span in [1, 100, 900, 5_000] {
+                let most = shown.iter().zip(&shown[span..]).map(|(from, to)| (to - from).abs_diff(span as Time)).max();
+                assert!(most <= Some(span as Time / 100 + 1), "{most:?} ms in {span}, pulled each {every}");
+            }
+            assert_eq!(shown.last(), Some(&wall(39_999)), "{ahead} ms ahead, pulled each {every}");
+        }
     }
 
     #[test]
