@@ -175,7 +175,8 @@ impl Inner {
         if self.passed(now) < PULL_SHARE {
             return;
         }
-        self.set(self.now(now), now);
+        // What has passed of this millisecond is not lost.
+        self.set(self.now(now), self.since + Duration::from_millis(self.passed(now)));
         self.pull = (self.wall(own, now) as i64 - self.base as i64).clamp(-PULL_MAX, PULL_MAX);
     }
 
