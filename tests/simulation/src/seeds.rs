@@ -17,14 +17,15 @@ use crate::verdict::Verdict;
 
 /// The variable that tells a process which seed to run.
 pub(crate) const ORDER: &str = "BRAVO_SIMULATE";
-/// All other variables of that process. It has one heap that keeps what was freed, and trusts none of this machine's
-/// certificate authorities, which each start of a node would read.
+/// All other variables of that process. It has one heap that keeps what was freed. Large blocks are mapped apart, since sled
+/// asks for megabytes of zeros that it never touches. It trusts none of this machine's certificate authorities, which each
+/// start of a node would read.
 const ENVIRONMENT: [(&str, &str); 3] = [
     ("MALLOC_ARENA_MAX", "1"),
     (
         "GLIBC_TUNABLES",
-        "glibc.malloc.tcache_count=4096:glibc.malloc.trim_threshold=4000000000:glibc.malloc.mmap_threshold=33554432:\
-         glibc.malloc.top_pad=16777216",
+        "glibc.malloc.tcache_count=4096:glibc.malloc.trim_threshold=4000000000:glibc.malloc.mmap_threshold=1000000:\
+         glibc.malloc.top_pad=500000",
     ),
     ("SSL_CERT_FILE", "/dev/null"),
 ];
