@@ -20,6 +20,8 @@ pub enum Bug {
     SnapshotNotSynced,
     /// The name of a new snapshot is not synced.
     SnapshotNameNotSynced,
+    /// A start builds on a snapshot whose name the killed process had not synced yet.
+    FoundNamesNotSynced,
     /// Snapshots lack the answers that are kept under idempotency keys.
     KeysNotInSnapshot,
     /// A chunk of an artifact is acknowledged before it is synced.
@@ -59,7 +61,7 @@ static PLANTED: std::sync::OnceLock<Bug> = std::sync::OnceLock::new();
 #[cfg(feature = "planted")]
 impl Bug {
     /// All of them.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::AckBeforeFsync,
         Self::FailedFsyncIgnored,
         Self::VoteNotDurable,
@@ -67,6 +69,7 @@ impl Bug {
         Self::PurgeAheadOfSnapshot,
         Self::SnapshotNotSynced,
         Self::SnapshotNameNotSynced,
+        Self::FoundNamesNotSynced,
         Self::KeysNotInSnapshot,
         Self::ChunkNotSynced,
         Self::ExpiryByLocalClock,

@@ -12,6 +12,8 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
+/// Its name in the data folder.
+pub(crate) const FOLDER: &str = "damaged";
 /// Findings that are kept, however small they are.
 const KEPT_MAX: usize = 16;
 
@@ -34,7 +36,7 @@ pub struct Damaged {
 impl Damaged {
     /// In this data folder. Beyond `bytes_max` the oldest findings go, but never the newest.
     pub fn new(data: &Path, bytes_max: u64) -> Self {
-        Self { folder: data.join("damaged"), bytes_max }
+        Self { folder: data.join(FOLDER), bytes_max }
     }
 
     /// Notes durably that a group's replica is set aside.

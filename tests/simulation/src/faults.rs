@@ -1,7 +1,7 @@
 //! What goes wrong. Faults begin at random, overlap, and end by themselves.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use http::Method;
@@ -25,6 +25,8 @@ pub(crate) enum Fault {
     PowerLossOfAll,
     /// In the middle of one of the next syncs in a folder.
     PowerLossInSync,
+    /// The process alone ends there, and the power fails when the next one has purged its log behind what it found.
+    KillInSync,
     /// In good order.
     Restart,
     Pause,
@@ -44,12 +46,13 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 17] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::Kill,
         Self::KillAll,
         Self::PowerLoss,
         Self::PowerLossOfAll,
         Self::PowerLossInSync,
+        Self::KillInSync,
         Self::Restart,
         Self::Pause,
         Self::Isolation,
@@ -77,7 +80,16 @@ impl Fault {
             Self::KillAll => hosts.iter().for_each(|host| cluster.kill(*host, some_of_it())),
             Self::PowerLoss => cluster.lose_power(host, time),
             Self::PowerLossOfAll => hosts.iter().for_each(|host| cluster.lose_power(*host, some_of_it())),
-            Self::PowerLossInSync => power_loss_in_sync(&cluster, host, time).await,
+            Self::PowerLossInSync => {
+                until_in_sync(host).await;
+                cluster.lose_power(host, time);
+            }
+            Self::KillInSync => {
+                with_on(&watch::SNAPSHOT_STORM, until_in_sync(host)).await;
+                cluster.kill(host, Duration::ZERO);
+                with_on(&watch::PURGES, rest(200..2_000)).await;
+                cluster.lose_power(host, time);
+            }
             Self::Restart => cluster.stop(host, time),
             Self::Pause => {
                 cluster.process(host).inspect(|process| world::when_all_wait(|world| world.pause(*process, time)));
@@ -113,11 +125,7 @@ impl Fault {
                 let body = json!({ "partition": partition, "to": one_of(&hosts) });
                 api.call(Method::POST, "cluster/transfer", &body, None).await;
             }
-            Self::SnapshotStorm => {
-                watch::SNAPSHOT_STORM.store(true, Ordering::Relaxed);
-                sleep(time).await;
-                watch::SNAPSHOT_STORM.store(false, Ordering::Relaxed);
-            }
+            Self::SnapshotStorm => with_on(&watch::SNAPSHOT_STORM, sleep(time)).await,
         }
     }
 }
@@ -130,6 +138,12 @@ pub(crate) async fn storm(cluster: &Arc<Cluster>, api: &Api) {
         rest(0..cluster.plan.lull_ms).await;
     }
     faults.join_all().await;
+}
+
+async fn with_on(switch: &AtomicBool, meanwhile: impl Future<Output = ()>) {
+    switch.store(true, Ordering::Relaxed);
+    meanwhile.await;
+    switch.store(false, Ordering::Relaxed);
 }
 
 fn links(mut is_among: impl FnMut(HostId, HostId) -> bool) -> Vec<(HostId, HostId)> {
@@ -164,7 +178,8 @@ async fn jump(host: HostId, time: Duration) {
     }
 }
 
-async fn power_loss_in_sync(cluster: &Cluster, host: HostId, down: Duration) {
+/// Waits for one of a host's next syncs in some folder, which is held up, or for three seconds.
+async fn until_in_sync(host: HostId) {
     let trap = (one_of(&["log", "snapshot", "snapshot", "blobs"]), between(0..4));
     world::with(|world| world.hosts[host].disk.trap = Some(trap));
     let until = Instant::now() + Duration::from_secs(3);
@@ -172,5 +187,4 @@ async fn power_loss_in_sync(cluster: &Cluster, host: HostId, down: Duration) {
         sleep(Duration::from_millis(20)).await;
     }
     world::with(|world| world.hosts[host].disk.trap = None);
-    cluster.lose_power(host, down);
 }

@@ -21,6 +21,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(crate) static ROWS_EVERY: AtomicU64 = AtomicU64::new(1);
 /// All replicas make a snapshot at each look, and purge their logs.
 pub(crate) static SNAPSHOT_STORM: AtomicBool = AtomicBool::new(false);
+/// They purge their logs at each look, behind the snapshots that they have.
+pub(crate) static PURGES: AtomicBool = AtomicBool::new(false);
 
 /// The replica that is yet to get a row of its own.
 static STRAY: Mutex<Option<(NodeId, GroupId)>> = Mutex::new(None);
@@ -74,8 +76,11 @@ async fn watch(node: NodeId, group: Group) {
         }
         look_at_raft(node, &group);
         look_at_rows(node, &group, &mut last);
-        if SNAPSHOT_STORM.load(Ordering::Relaxed) {
+        let is_storm = SNAPSHOT_STORM.load(Ordering::Relaxed);
+        if is_storm {
             let _ = group.raft.trigger().snapshot().await;
+        }
+        if is_storm || PURGES.load(Ordering::Relaxed) {
             let _ = group.raft.trigger().purge_log(group.log_status().snapshot).await;
             tokio::time::sleep(LOOK_EVERY).await;
         }

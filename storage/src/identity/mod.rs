@@ -4,13 +4,16 @@
 //! identity is written once, checksummed, and compared at every start. The folder is locked, so
 //! that two daemons cannot share it.
 
+mod data_dir;
+
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use bravo_model::rules;
-use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
+
+pub use data_dir::DataDir;
 
 /// The format of a new folder. It says up to which [rules] the log in it may go, so that a build which does not know these
 /// does not open it: a node that went on by others would come to another state than the rest. Each new number of rules is
@@ -26,8 +29,6 @@ const fn format_of(rules: u32) -> u32 {
 
 const FILE: &str = "identity";
 const CLUSTER_FILE: &str = "cluster";
-const LOCK_FILE: &str = "lock";
-const FOLDERS: [&str; 5] = ["log", "snapshot", "state", "cache", "blobs"];
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -229,104 +230,6 @@ pub fn noted_cluster(dir: &Path) -> Result<Option<u64>, IdentityError> {
     }
 }
 
-/// A node's folder, held exclusively until this is dropped or the process ends.
-#[derive(Debug)]
-pub struct DataDir {
-    path: PathBuf,
-    _lock: File,
-}
-
-impl DataDir {
-    /// Creates the folder and its sub folders if need be, durably, and locks it.
-    pub fn open(path: &Path) -> Result<Self, IdentityError> {
-        create_folder(path)?;
-        let lock = lock(path)?;
-        for name in FOLDERS {
-            create_folder(&path.join(name))?;
-        }
-        Ok(Self { path: path.to_owned(), _lock: lock })
-    }
-
-    /// Locks a folder that is there, so that no daemon uses it meanwhile, and changes nothing in it. A copy without the file
-    /// that daemons lock is read all the same.
-    pub fn look(path: &Path) -> Result<Self, IdentityError> {
-        let file = path.join(LOCK_FILE);
-        let opened = match File::open(&file) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => File::open(path),
-            opened => opened,
-        };
-        let lock = hold(path, opened.map_err(IdentityError::io("open", path))?)?;
-        Ok(Self { path: path.to_owned(), _lock: lock })
-    }
-
-    /// The folder itself, where the identity is.
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
-    /// Where the Raft log is.
-    pub fn log(&self) -> PathBuf {
-        self.path.join("log")
-    }
-
-    /// Where snapshots are.
-    pub fn snapshot(&self) -> PathBuf {
-        self.path.join("snapshot")
-    }
-
-    /// Where the state engine works.
-    pub fn state(&self) -> PathBuf {
-        self.path.join("state")
-    }
-
-    /// Where chunks of artifacts are.
-    pub fn blobs(&self) -> PathBuf {
-        self.path.join("blobs")
-    }
-
-    /// Where the cache's disk tier is.
-    pub fn cache(&self) -> PathBuf {
-        self.path.join("cache")
-    }
-}
-
-fn lock(dir: &Path) -> Result<File, IdentityError> {
-    let path = dir.join(LOCK_FILE);
-    let mut options = fs::OpenOptions::new();
-    options.read(true).write(true).create(true).truncate(false);
-    let mut file = hold(dir, options.open(&path).map_err(IdentityError::io("open", &path))?)?;
-    let noted = file.set_len(0).and_then(|()| file.write_all(std::process::id().to_string().as_bytes()));
-    noted.map_err(IdentityError::io("write", &path))?;
-    Ok(file)
-}
-
-/// Locks the file that stands for a folder.
-fn hold(dir: &Path, mut file: File) -> Result<File, IdentityError> {
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(file),
-        Err(rustix::io::Errno::WOULDBLOCK) => {
-            let mut pid = String::new();
-            let known = file.read_to_string(&mut pid).is_ok() && !pid.trim().is_empty();
-            let holder = if known { format!(" (process {})", pid.trim()) } else { String::new() };
-            Err(IdentityError::Locked { path: dir.to_owned(), holder })
-        }
-        Err(errno) => Err(IdentityError::io("lock", dir)(errno.into())),
-    }
-}
-
-/// A folder is durable once the one above it is.
-fn create_folder(path: &Path) -> Result<(), IdentityError> {
-    let missing: Vec<&Path> = path.ancestors().take_while(|folder| !folder.is_dir()).collect();
-    fs::create_dir_all(path).map_err(IdentityError::io("create", path))?;
-    for folder in missing {
-        match folder.parent() {
-            Some(above) if !above.as_os_str().is_empty() => sync_folder(above)?,
-            _ => sync_folder(Path::new("."))?,
-        }
-    }
-    Ok(())
-}
-
 fn sync_folder(path: &Path) -> Result<(), IdentityError> {
     let folder = File::open(path).map_err(IdentityError::io("open", path))?;
     folder.sync_all().map_err(IdentityError::io("fsync", path))
@@ -389,24 +292,8 @@ mod tests {
     #[test]
     fn the_first_released_format_is_read() {
         let dir = tempfile::tempdir().unwrap();
-        let text = include_str!("../tests/identity-10.json");
+        let text = include_str!("../../tests/identity-10.json");
         fs::write(dir.path().join(FILE), text).unwrap();
         assert_eq!(Identity::load(dir.path()).unwrap().unwrap().cluster, "fixture");
-    }
-
-    #[test]
-    fn two_daemons_cannot_share_a_folder() {
-        let root = tempfile::tempdir().unwrap();
-        let path = root.path().join("a/b");
-        let first = DataDir::open(&path).unwrap();
-        assert!(first.log().is_dir() && first.snapshot().is_dir() && first.state().is_dir() && first.cache().is_dir());
-        let error = DataDir::open(&path).unwrap_err().to_string();
-        assert!(error.contains(&format!("in use by another process (process {})", std::process::id())), "{error}");
-        assert!(DataDir::look(&path).unwrap_err().to_string().contains("in use by another process"));
-        drop(first);
-        let looked = DataDir::look(&path).unwrap();
-        assert!(DataDir::open(&path).is_err());
-        drop(looked);
-        DataDir::open(&path).unwrap();
     }
 }
