@@ -19,7 +19,7 @@ use crate::node::Node;
 use crate::sd;
 
 /// How often the disk's health is looked at.
-const HEALTH_EVERY: Duration = Duration::from_millis(100);
+const HEALTH_EVERY: Duration = Duration::from_millis(200);
 /// What writing down and closing the files of a node takes at most.
 const CLOSING: Duration = Duration::from_secs(30);
 

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bravo_common::telemetry::events::DiskSeen;
+use bravo_common::time::next_beat;
 use bravo_storage::blob::Space;
 
 /// Between two looks at the disk.
@@ -67,7 +68,7 @@ impl DiskSpace {
     /// Looks once a second, until the node stops.
     pub(crate) async fn watch(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep_until(next_beat(LOOK_EVERY)).await;
             let this = self.clone();
             let _ = tokio::task::spawn_blocking(move || this.look()).await;
         }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bravo_common::time::next_beat;
 use bravo_storage::log::SharedLog;
 use tokio::time::MissedTickBehavior;
 
@@ -20,7 +21,7 @@ pub(crate) const ENTRIES_KEPT: u64 = 512;
 /// Segments of the log are deleted oldest first. When there are too many, the group that still needs the oldest one
 /// makes a snapshot, so that the segment can go. `backlog_bytes_max` more are kept for a continuous backup, if there is one.
 pub(crate) async fn run(cluster: Arc<Cluster>, log: SharedLog, bytes_max: u64, backlog_bytes_max: Option<u64>) {
-    let mut rounds = tokio::time::interval(LOOK_EVERY);
+    let mut rounds = tokio::time::interval_at(next_beat(LOOK_EVERY), LOOK_EVERY);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         rounds.tick().await;

@@ -7,6 +7,7 @@ use bravo_model::Time;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::telemetry::events::CertificatesRead;
+use crate::time::next_beat;
 
 /// How often the files are looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -38,7 +39,7 @@ async fn watch_every(
             CertificatesRead { what, outcome: take() }.emit();
         }
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep_until(next_beat(pause)) => {}
             _ = hangup.recv() => {}
         }
     }

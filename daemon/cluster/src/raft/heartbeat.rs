@@ -11,13 +11,14 @@
 use std::time::{Duration, Instant};
 
 use bravo_common::ids::{GroupId, NodeId};
+use bravo_common::time::next_beat;
 use rand::Rng;
 
 use super::group::Group;
 use super::pace::turn;
 
 /// Longest sleep: a group that was just formed, or has lost its leader, is noticed within this.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const LOOK_EVERY: Duration = Duration::from_millis(300);
 /// openraft counts the lease from a moment after the leader was heard here, and asks nobody until it is over. So it is told
 /// this long after the end of the lease, and again at this pace until it has asked or is [`OVERSLEPT`] late.
 const LEASE_MARGIN: Duration = Duration::from_millis(4);
@@ -91,17 +92,17 @@ pub async fn run(node: NodeId, groups: Vec<Group>, timing: Timing) {
     let draw = |group: &Group| timing.patience(group.replica.group, node, &group.voters(), &mut rand::rng());
     let mut watched: Vec<Watched> =
         groups.into_iter().map(|group| Watched { patience: draw(&group), group, not_before: Instant::now() }).collect();
-    let [mut next_beat, mut wake, mut busy_until] = [Instant::now(); 3];
+    let [mut beat, mut wake, mut busy_until] = [Instant::now(); 3];
     while !watched.is_empty() {
         let now = Instant::now();
         if now > wake + OVERSLEPT {
             busy_until = now + timing.heartbeat;
         }
-        let beats = now >= next_beat;
+        let beats = now >= beat;
         if beats {
-            next_beat = now + timing.heartbeat;
+            beat = next_beat(timing.heartbeat).into_std();
         }
-        wake = next_beat.min(now + LOOK_EVERY);
+        wake = beat.min(now + LOOK_EVERY);
         for one in &mut watched {
             if one.group.raft.is_leader() {
                 if beats {
