@@ -10,8 +10,12 @@ first=$folder/first second=$folder/the/second-one
 # The same crates by another path, so that they are not fetched again.
 ln -s "${CARGO_HOME:-$HOME/.cargo}" "$folder/cargo"
 
+# A commit that is made during the first build must not get into the second.
+commit=$(git rev-parse HEAD)
+
 make_in() {
-    git clone --quiet . "$1"
+    git clone --quiet --no-checkout . "$1"
+    git -C "$1" checkout --quiet --detach "$commit"
     "$1/scripts/package/make.sh" "${@:2}"
 }
 (umask 022 && TZ=UTC0 make_in "$first" "$@")
