@@ -15,7 +15,6 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use bravo_common::ids::{META_GROUP, NodeId};
-use bravo_common::time::next_beat;
 use bravo_model::rules::{self, Rules};
 use bravo_model::{Code, Command, Envelope, Refusal};
 use bravo_storage::identity::{Identity, IdentityError};
@@ -214,7 +213,7 @@ pub(crate) async fn run(upgrade: Arc<Upgrade>, transport: Arc<Transport>, is_aut
                 }
             }
         }
-        tokio::time::sleep_until(next_beat(LOOK)).await;
+        tokio::time::sleep(LOOK).await;
     }
 }
 
