@@ -315,7 +315,7 @@ async fn a_leader_that_was_removed_answers_no_read_once_another_may_lead() {
     };
     // openraft has another one take over, whom the rest elects at once.
     leader_but(Some(removed)).await;
-    assert!(replica.age() > Duration::ZERO, "it takes its state for fresh");
+    assert_ne!(replica.age(), Some(Duration::ZERO), "it takes its state for fresh");
     assert!(replica.linearize().await.is_err(), "it answers by the lease that it had");
 }
 
@@ -360,6 +360,35 @@ async fn who_hands_leadership_over_answers_no_read_that_misses_what_the_next_lea
                 Err(error) => assert!(matches!(error, CallError::NotLeader(_)), "{error:?}"),
             }
         }
+    }
+    moves.await.unwrap();
+}
+
+/// A node that cannot tell it is not ready, and refuses stored keys.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_hands_leadership_over_can_tell_the_age_of_its_rows_at_every_moment() {
+    let embedded = patient().await;
+    let nodes: Vec<_> = (0..3).map(|index| embedded.cluster(index)).collect();
+    let without_age = |nodes: &[Arc<Cluster>]| {
+        nodes.iter().find(|node| node.staleness_ms(META_GROUP) == u64::MAX).map(|node| node.node)
+    };
+    let until = soon();
+    while let Some(node) = without_age(&nodes) {
+        assert!(Instant::now() < until, "node {node} does not catch up");
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+    let moves = tokio::spawn({
+        let nodes = nodes.clone();
+        async move {
+            for to in nodes.iter().cycle().take(24) {
+                transfer(&nodes[0], META_GROUP, to.node).await;
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+    });
+    // The moment is short, so this thread does nothing else.
+    while !moves.is_finished() {
+        assert_eq!(without_age(&nodes), None);
     }
     moves.await.unwrap();
 }

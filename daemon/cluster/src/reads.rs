@@ -204,11 +204,10 @@ impl Cluster {
     /// How old this node's replica may be; `u64::MAX` if that cannot be told.
     pub fn staleness_ms(&self, group: GroupId) -> u64 {
         let Some(here) = self.group(group) else { return u64::MAX };
-        match here.replica.leader() {
-            Some(leader) if leader == self.node => ms(here.age()),
-            // This replica hears of commits a moment after the leader made them.
-            _ => ms(here.replica.age().saturating_add(KNOWN_WITHIN)),
-        }
+        // A follower hears of commits a moment after the leader made them.
+        let as_follower = || here.replica.age().saturating_add(KNOWN_WITHIN);
+        // Raft ceases to lead a moment before the replica learns it.
+        ms(here.replica.is_leader().then(|| here.age()).flatten().unwrap_or_else(as_follower))
     }
 
     /// How long this node has not heard of the group's time, whoever leads it; if it leads, as it believes, how long

@@ -73,6 +73,12 @@ impl Progress {
         }
     }
 
+    /// This replica led at this moment, and so had all that was acknowledged.
+    pub(crate) fn lead(&self, at: Moment) {
+        let complete = &mut self.inner.lock().complete;
+        *complete = (*complete).max(Some(at));
+    }
+
     /// How long ago this replica had all that its leader had committed; for ever if it never did since this process
     /// started.
     pub(crate) fn age(&self, applied: u64) -> Duration {
@@ -85,7 +91,7 @@ impl Progress {
 impl Heard {
     fn look(&mut self, applied: u64) {
         if let Some((_, at)) = self.missing.take_if(|(committed, _)| *committed <= applied) {
-            self.complete = Some(at);
+            self.complete = self.complete.max(Some(at));
         }
     }
 }
@@ -233,6 +239,17 @@ mod tests {
         assert!(age >= Duration::from_millis(20) && age < Duration::from_secs(20), "{age:?}");
         progress.hear(20, 20, now);
         assert!(progress.age(20) < age);
+    }
+
+    #[test]
+    fn a_replica_that_led_is_no_older_than_that_whatever_it_heard_before() {
+        const HOUR: Duration = Duration::from_secs(3_600);
+        let progress = Progress::default();
+        progress.hear(10, 3, Moment::now());
+        after_suspension(HOUR, || {
+            progress.lead(Moment::now());
+            assert!(progress.age(10) < HOUR);
+        });
     }
 
     #[test]

@@ -161,7 +161,7 @@ impl Group {
 
     /// Asks another node to take over the leadership, if this one leads, and does not wait until it has.
     pub(crate) async fn hand_to(&self, node: NodeId) -> Result<(), ProposeError> {
-        self.replica.leadership.leave();
+        self.leave();
         self.raft.trigger().transfer_leader(node).await.map_err(unconfirmed)
     }
 

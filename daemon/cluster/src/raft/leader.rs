@@ -142,6 +142,11 @@ impl Replica {
         self.known_leader.progress.hear(committed, self.applied(), Moment::now() - ago);
     }
 
+    /// At this moment a majority followed this node, which had applied all of earlier terms.
+    pub(super) fn led_at(&self, at: Moment) {
+        self.known_leader.progress.lead(at);
+    }
+
     /// How old this replica may be while another node leads. One that is set aside is too old for any read.
     pub fn age(&self) -> Duration {
         if self.is_set_aside() { Duration::MAX } else { self.known_leader.progress.age(self.applied()) }
@@ -192,10 +197,12 @@ impl Group {
             let now_term = term();
             if is_leader && !(replica.is_leader() && replica.leadership.is_of(now_term)) {
                 // Reading before this node has applied all earlier entries would be stale.
+                let asked = Moment::now();
                 if !self.confirm(ReadPolicy::ReadIndex).await || term() != now_term {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                     continue;
                 }
+                replica.led_at(asked);
                 replica.clock.lead();
                 replica.leadership.begin(now_term, replica.clock.now());
             }

@@ -83,9 +83,18 @@ impl Group {
         quorum_silence(&self.raft, &self.replica)
     }
 
-    /// As the leader: how old its state may be; for ever if it does not lead (any more).
-    pub fn age(&self) -> Duration {
-        self.silence_and_lease().map_or(Duration::MAX, |(silence, lease)| age_at_leader(silence, lease))
+    /// As the leader: how old its state may be. None if it does not lead (any more).
+    pub fn age(&self) -> Option<Duration> {
+        self.silence_and_lease().map(|(silence, lease)| age_at_leader(silence, lease))
+    }
+
+    /// This node is about to hand over. Until it hears of the next leader, its state is as old as a majority's last answer.
+    pub(super) fn leave(&self) {
+        let followed = followed_at(&self.raft, &self.replica);
+        if let Some((_, at)) = followed.filter(|(term, _)| self.replica.leadership.is_of(*term)) {
+            self.replica.led_at(at);
+        }
+        self.replica.leadership.leave();
     }
 
     /// How long after a majority's answer no other node comes to lead.

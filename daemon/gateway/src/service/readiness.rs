@@ -93,8 +93,7 @@ fn judge(app: &App, group: &Group) -> Option<Waiting> {
     let committed = group.log_status().committed_by_leader;
     // Who never had all that its leader had committed cannot tell how old its lists are, also if little is missing.
     let knows_its_age = app.cluster.staleness_ms(group.replica.group) < u64::MAX;
-    let has_led = group.led_just_now() == Some(app.cluster.node);
-    if !(knows_its_age || has_led) || group.replica.applied() + BEHIND_MAX < committed {
+    if !knows_its_age || group.replica.applied() + BEHIND_MAX < committed {
         return because("it has not caught up");
     }
     None
