@@ -145,4 +145,18 @@ mod tests {
         drop(looked);
         DataDir::open(&path).unwrap();
     }
+
+    /// Linux cannot sync `/proc`, so a link to it shows that a sync is tried there.
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_start_syncs_the_folders_in_which_a_killed_node_may_have_left_names() {
+        for folder in ["snapshot/0", "snapshot/7", "snapshot", damaged::FOLDER] {
+            let root = tempfile::tempdir().unwrap();
+            let link = root.path().join(folder);
+            fs::create_dir_all(link.parent().unwrap()).unwrap();
+            std::os::unix::fs::symlink("/proc/self", &link).unwrap();
+            let error = DataDir::open(root.path()).unwrap_err().to_string();
+            assert!(error.contains(&format!("cannot fsync {}:", link.display())), "{error}");
+        }
+    }
 }
