@@ -27,8 +27,7 @@ pub struct Node {
 impl Node {
     /// Starts a node: everything but its public interface.
     ///
-    /// Boxed here, so that openraft's code is generated in this crate once and not again in every
-    /// program and test that starts a node.
+    /// Boxed here, so that its code is generated once, and not again in every program and test that starts a node.
     pub fn start(config: &Config) -> BoxFuture<'_, anyhow::Result<Self>> {
         Box::pin(Self::open(config))
     }
@@ -38,7 +37,7 @@ impl Node {
         let calendar = Calendar::open(&config.schedules)?;
         let archive = Target::of(&config.backup)?;
         let data = DataDir::open(&config.node.data_dir)?;
-        let arrival = Arrival::new(config, &data).await?;
+        let arrival = Arrival::begin(config, &data).await?;
         let places = Places::open(config, &data).await?;
         let (part, effects) = ClusterNode::recover(arrival, config, &data).await?;
         let (upgrade, feed) = (part.upgrade.clone(), part.feed.clone());

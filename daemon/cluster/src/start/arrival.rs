@@ -9,6 +9,7 @@ use bravo_common::config::{self, Config};
 use bravo_common::ids::NodeId;
 use bravo_common::tasks::Tasks;
 use bravo_storage::identity::{DataDir, Identity, noted_cluster};
+use futures_util::future::BoxFuture;
 
 use super::certificates;
 use crate::joining::{self, Newcomer};
@@ -34,7 +35,11 @@ pub struct Arrival {
 
 impl Arrival {
     /// Binds the socket for peers, and learns what the folder and the cluster know of this node.
-    pub async fn new(config: &Config, data: &DataDir) -> anyhow::Result<Self> {
+    pub fn begin<'a>(config: &'a Config, data: &'a DataDir) -> BoxFuture<'a, anyhow::Result<Self>> {
+        Box::pin(Self::new(config, data))
+    }
+
+    async fn new(config: &Config, data: &DataDir) -> anyhow::Result<Self> {
         let id = config.node.id;
         // Checked first: in another node's folder everything else would fail with misleading errors.
         let known = Identity::load(data.path())?;

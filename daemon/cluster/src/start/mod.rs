@@ -1,10 +1,13 @@
 //! How a node comes to take part in its cluster, and how it leaves.
 //!
 //! ```text
-//!  Arrival::new ────────► ClusterNode::recover ────────► ClusterNode::enter
+//!  Arrival::begin ──────► ClusterNode::recover ────────► ClusterNode::enter
 //!  who it is, and whether  its disk and its groups        peers are answered, and it votes
 //!  it may take part
 //! ```
+//!
+//! The steps are boxed, since the code of an `async fn` is generated in the crate that awaits it. That would be the program,
+//! with all of openraft, and builds for tests do not optimise the program.
 
 mod arrival;
 mod certificates;
@@ -17,6 +20,7 @@ use bravo_common::config::Config;
 use bravo_common::ids::GroupId;
 use bravo_model::Effect;
 use bravo_storage::identity::DataDir;
+use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 
 pub use arrival::Arrival;
@@ -58,7 +62,15 @@ pub struct ClusterNode {
 
 impl ClusterNode {
     /// Recovers the replicas. The node takes part only when it enters.
-    pub async fn recover(arrival: Arrival, config: &Config, data: &DataDir) -> anyhow::Result<(Self, EffectsAsked)> {
+    pub fn recover<'a>(
+        arrival: Arrival,
+        config: &'a Config,
+        data: &'a DataDir,
+    ) -> BoxFuture<'a, anyhow::Result<(Self, EffectsAsked)>> {
+        Box::pin(Self::open(arrival, config, data))
+    }
+
+    async fn open(arrival: Arrival, config: &Config, data: &DataDir) -> anyhow::Result<(Self, EffectsAsked)> {
         let Arrival { identity, transport, tasks, .. } = &arrival;
         let disk = Disk::open(config, data).await?;
         let (calls, watched) = (disk.calls.clone(), tasks.clone());
@@ -81,7 +93,11 @@ impl ClusterNode {
     }
 
     /// Begins to answer peers. Every service that answers calls must have registered before.
-    pub async fn enter(&self, config: &Config, data: &DataDir) -> anyhow::Result<()> {
+    pub fn enter<'a>(&'a self, config: &'a Config, data: &'a DataDir) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(self.take_part(config, data))
+    }
+
+    async fn take_part(&self, config: &Config, data: &DataDir) -> anyhow::Result<()> {
         let Arrival { identity, transport, service, tasks, newcomer, is_admitted } = &self.arrival;
         let (cluster, folder) = (&self.cluster, data.path().to_owned());
         let rules = upgrade::run(self.upgrade.clone(), transport.clone(), config.cluster.auto_upgrade);
