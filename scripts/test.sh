@@ -9,21 +9,27 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 if [ "$(id -u)" = 0 ]; then tests/setup.sh; else export BRAVO_NO_ROOT=1; fi
-tests/released/bravod.sh f5e4d7a
-cargo test --workspace "$@"
-python3 tests/promises
-BRAVO_BIN="${CARGO_TARGET_DIR:-target}/debug" scripts/docs.sh
-python3 tests/released/data.py check "${CARGO_TARGET_DIR:-target}/debug/bravod"
-tests/openapi.sh
-python3 tests/top.py
-tests/released/library.sh f5e4d7a
-client/python/test.sh
+
+step() {
+    echo "== after $SECONDS s: $*"
+    "$@"
+}
+
+step tests/released/bravod.sh f5e4d7a
+step cargo test --workspace "$@"
+step python3 tests/promises
+step env BRAVO_BIN="${CARGO_TARGET_DIR:-target}/debug" scripts/docs.sh
+step python3 tests/released/data.py check "${CARGO_TARGET_DIR:-target}/debug/bravod"
+step tests/openapi.sh
+step python3 tests/top.py
+step tests/released/library.sh f5e4d7a
+step client/python/test.sh
 if command -v npm > /dev/null; then
-    client/typescript/test.sh
+    step client/typescript/test.sh
 else
     echo "client/typescript is left out: it needs Node 20 with npm, from nodejs.org"
 fi
-tests/agents/test.sh
-daemon/gateway/dashboard/test.sh
-python3 deploy/tests
-scripts/package/test.sh
+step tests/agents/test.sh
+step daemon/gateway/dashboard/test.sh
+step python3 deploy/tests
+step scripts/package/test.sh
