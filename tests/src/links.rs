@@ -47,6 +47,11 @@ impl UdpLinks {
     pub fn cut(&self, one: usize, other: usize) {
         self.cut.lock().extend([(one, other), (other, one)]);
     }
+
+    /// All hear each other again.
+    pub fn mend(&self) {
+        self.cut.lock().clear();
+    }
 }
 
 /// Carries what nodes send to the one at `to`. A datagram that cannot be delivered is lost, as on any link.

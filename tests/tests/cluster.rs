@@ -4,8 +4,9 @@
 
 #[path = "cluster/healing.rs"]
 mod healing;
+#[path = "cluster/leaving.rs"]
+mod leaving;
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -25,7 +26,6 @@ use bravo_services::dispatch::{Credit, Dispatch, Profile, Waiter};
 use bravo_tests::embedded::Embedded;
 use bravo_tests::links::UdpLinks;
 use bytes::Bytes;
-use openraft::ChangeMembers;
 
 fn name(text: &str) -> Name {
     Name::parse("name", text).unwrap()
@@ -41,12 +41,18 @@ fn soon() -> Instant {
     Instant::now() + Duration::from_secs(30)
 }
 
-/// Three nodes that depose no leader because the machine stalls.
-async fn patient() -> Embedded {
-    let mut embedded = Embedded::prepare(3).unwrap();
+/// Nodes that depose no leader because the machine stalls. None is started.
+fn prepare_patient(nodes: u16) -> Embedded {
+    let mut embedded = Embedded::prepare(nodes).unwrap();
     for config in &mut embedded.configs {
         (config.raft.election_timeout_min_ms, config.raft.election_timeout_max_ms) = (2_000, 2_500);
     }
+    embedded
+}
+
+/// Three such nodes that run.
+async fn patient() -> Embedded {
+    let mut embedded = prepare_patient(3);
     embedded.start_all().await.unwrap();
     embedded
 }
@@ -288,35 +294,6 @@ async fn a_leader_that_lost_its_majority_knows_that_it_is_out_of_touch() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert!(cluster.leads(META_GROUP), "as far as it knows");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_removed_answers_no_read_once_another_may_lead() {
-    let mut embedded = Embedded::prepare(3).unwrap();
-    embedded.configs.iter_mut().for_each(|config| config.cluster.partitions = 1);
-    embedded.start_all().await.unwrap();
-    let nodes: Vec<_> = (0..3).map(|index| embedded.cluster(index)).collect();
-    let (group, until) = (partition_group(0), soon());
-    let leader_but = async |other: Option<u64>| loop {
-        match nodes.iter().find(|node| Some(node.node) != other && node.leads(group)) {
-            Some(leader) => break leader,
-            None => assert!(Instant::now() < until, "nobody leads"),
-        }
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    };
-    // On a busy machine the leadership may move just then.
-    let (removed, replica) = loop {
-        let leader = leader_but(None).await;
-        let replica = leader.group(group).unwrap();
-        let removal = ChangeMembers::RemoveVoters(BTreeSet::from([leader.node]));
-        if replica.raft.change_membership(removal, false).await.is_ok() {
-            break (leader.node, replica);
-        }
-    };
-    // openraft has another one take over, whom the rest elects at once.
-    leader_but(Some(removed)).await;
-    assert_ne!(replica.age(), Some(Duration::ZERO), "it takes its state for fresh");
-    assert!(replica.linearize().await.is_err(), "it answers by the lease that it had");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

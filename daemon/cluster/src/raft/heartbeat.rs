@@ -111,10 +111,11 @@ pub async fn run(node: NodeId, groups: Vec<Group>, timing: Timing) {
                 continue;
             }
             let voters = one.group.voters();
-            if !voters.contains(&node) {
+            // Until its removal is committed a voter still stands: its log may be the only one that can win.
+            if !voters.contains(&node) && !one.group.is_committed_voter(node) {
                 continue;
             }
-            let alone = voters.len() == 1;
+            let alone = voters == [node];
             let times = if one.group.replica.is_set_aside() { SET_ASIDE_WAITS } else { 1 };
             let patience = if alone { Duration::ZERO } else { one.patience * times };
             let due = one.drawn_turn(patience);

@@ -182,6 +182,11 @@ impl Group {
         self.membership().0.into_iter().collect()
     }
 
+    /// Whether the node votes by the last change of members that is known here to be committed.
+    pub(super) fn is_committed_voter(&self, node: NodeId) -> bool {
+        self.look(|metrics| metrics.committed_membership_config.voter_ids().any(|voter| voter == node))
+    }
+
     fn must_lead(&self) -> Result<(), ProposeError> {
         self.replica.foreign_leader().map_or(Ok(()), |leader| Err(ProposeError::NotLeader(leader)))
     }
