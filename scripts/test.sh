@@ -22,7 +22,6 @@ step env BRAVO_BIN="${CARGO_TARGET_DIR:-target}/debug" scripts/docs.sh
 step python3 tests/released/data.py check "${CARGO_TARGET_DIR:-target}/debug/bravod"
 step tests/openapi.sh
 step python3 tests/top.py
-step tests/released/library.sh f5e4d7a
 step client/python/test.sh
 if command -v npm > /dev/null; then
     step client/typescript/test.sh
@@ -33,3 +32,5 @@ step tests/agents/test.sh
 step daemon/gateway/dashboard/test.sh
 step python3 deploy/tests
 step scripts/package/test.sh
+# Last, since it waits for cargo's folder while .ci/aside has that.
+step tests/released/library.sh f5e4d7a

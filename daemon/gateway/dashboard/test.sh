@@ -53,7 +53,8 @@ node schema.js "$root/docs/openapi.json" > src/api/schema.ts
 tsc
 eslint .
 
-if ! BRAVO_CHROMIUM="$(command -v chromium)"; then
+# The build of Chromium that has no windows takes a third less of the processor.
+if ! BRAVO_CHROMIUM="$(command -v chromium-headless-shell || command -v chromium)"; then
     echo "the dashboard's tests in a browser are left out: they need chromium"
     exit
 fi
