@@ -11,5 +11,17 @@ git ls-files -z --cached --others --exclude-standard | tar --create --null --fil
 # Examples that came later stay, since the manifest names them.
 rm -r "$work"/client/{src/bin,examples/agents,examples/overload,tests}
 git archive "$commit" client/src/bin client/examples client/tests | tar --extract --directory "$work"
-cargo check --quiet --manifest-path "$work/Cargo.toml" --target-dir "$target" --package bravo-client --all-targets
+cd "$work"
+# Under another version, or cargo would take the copy's crates for those of the checkout, and build these again next time.
+sed --in-place 's/^version = "\(.*\)"$/version = "\1+copy"/' Cargo.toml
+# The client's targets by name, in the whole workspace: then the dependencies are those that clippy has checked already.
+named="$(cargo metadata --no-deps --format-version 1 | python3 -c '
+import json, sys
+client = next(package for package in json.load(sys.stdin)["packages"] if package["name"] == "bravo-client")
+print(*("--{kind[0]}={name}".format(**target) for target in client["targets"] if target["kind"] != ["lib"]))')"
+read -ra targets <<< "$named"
+# The profile `test` adds the tests in the programs.
+for profile in dev test; do
+    cargo check --quiet --target-dir "$target" --workspace --profile "$profile" "${targets[@]}"
+done
 echo "what was written against the library of $commit compiles"
