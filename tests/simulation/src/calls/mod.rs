@@ -28,6 +28,7 @@ macro_rules! real {
 }
 
 mod files;
+mod gate;
 mod machine;
 mod sockets;
 mod threads;
@@ -37,8 +38,8 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 use libc::c_void;
 
 pub(crate) use self::files::unlock;
+pub(crate) use self::gate::Gate;
 pub(crate) use self::machine::isolate;
-pub(crate) use self::threads::Gate;
 use crate::world::Called;
 
 /// Looks a function up once, and without a lock: locks call these functions.

@@ -1,7 +1,7 @@
 //! Threads, and all that they wait by: Rust's locks and parking_lot's are futexes.
 
 use std::ffi::CStr;
-use std::ptr::{null, null_mut};
+use std::ptr::null_mut;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -16,28 +16,6 @@ use crate::world::{self, Seat, wait, with};
 pub(super) const SPIN: Duration = Duration::from_micros(5);
 /// Of so many who wake another thread, one is overtaken by it.
 const OVERTAKEN: u32 = 8;
-
-/// Where a thread really waits for its turn.
-#[derive(Default)]
-pub(crate) struct Gate(AtomicU32);
-
-impl Gate {
-    pub(crate) fn open(&self) {
-        self.0.store(1, Ordering::Release);
-        self.futex(libc::FUTEX_WAKE, 1);
-    }
-
-    pub(crate) fn wait(&self) {
-        while self.0.swap(0, Ordering::Acquire) == 0 {
-            self.futex(libc::FUTEX_WAIT, 0);
-        }
-    }
-
-    fn futex(&self, operation: c_int, value: c_long) {
-        let operation = c_long::from(operation | libc::FUTEX_PRIVATE_FLAG);
-        unsafe { libc::syscall(libc::SYS_futex, self.0.as_ptr(), operation, value, null::<timespec>()) };
-    }
-}
 
 type Main = extern "C" fn(*mut c_void) -> *mut c_void;
 

@@ -10,9 +10,10 @@ const EPOCH: Duration = Duration::from_secs(1_704_110_400);
 const UPTIME: Duration = Duration::from_secs(86_400);
 /// What a look at a clock takes, so that whoever spins until a time gets there.
 const LOOK: Duration = Duration::from_nanos(200);
-/// A host spins if it looks at its clock more often than this within [`WINDOW_MS`].
+/// A host spins if it looks at its clock more often than this within [`WINDOW_NS`].
 const LOOKS_MAX: u32 = 30_000;
-const WINDOW_MS: u128 = 50;
+const WINDOW_NS: u64 = 50_000_000;
+const MILLION: i64 = 1_000_000;
 
 /// How a host's clocks differ from the true time.
 #[derive(Clone, Copy, Default)]
@@ -22,28 +23,32 @@ pub(crate) struct Clock {
     /// Milliseconds by which the wall clock is ahead.
     pub(crate) ahead_ms: i64,
     /// In which window of time it was looked at last, and how often.
-    looks: (u128, u32),
+    looks: (u64, u32),
 }
 
 impl Clock {
-    fn rate(self) -> f64 {
-        1.0 + f64::from(self.drift) / 1e6
-    }
-
     /// The true time in which so much passes here.
     pub(super) fn true_time(self, shown: Duration) -> Duration {
-        shown.min(UPTIME).div_f64(self.rate()) + LOOK
+        let shown = nanos(shown.min(UPTIME));
+        let gained = shown.cast_signed() * i64::from(self.drift) / (MILLION + i64::from(self.drift));
+        Duration::from_nanos(shown.saturating_add_signed(-gained)) + LOOK
     }
+}
+
+/// Clocks are read so often that they reckon in whole numbers of one word.
+fn nanos(time: Duration) -> u64 {
+    time.as_nanos() as u64
 }
 
 impl World {
     fn uptime(&self) -> Duration {
-        self.now.mul_f64(self.hosts[self.host()].clock.rate())
+        let gained = nanos(self.now).cast_signed() * i64::from(self.hosts[self.host()].clock.drift) / MILLION;
+        Duration::from_nanos(nanos(self.now).saturating_add_signed(gained))
     }
 
     /// What the monotonic clock of the running thread's host shows.
     pub(crate) fn monotonic(&mut self) -> Duration {
-        let (window, host) = (self.now.as_millis() / WINDOW_MS, self.host());
+        let (window, host) = (nanos(self.now) / WINDOW_NS, self.host());
         let looks = &mut self.hosts[host].clock.looks;
         *looks = (window, if looks.0 == window { looks.1 + 1 } else { 0 });
         if looks.1 > LOOKS_MAX && host != CLIENTS {

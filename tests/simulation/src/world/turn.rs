@@ -33,7 +33,7 @@ pub(crate) fn end() {
 
 /// A new thread waits for its first turn.
 pub(crate) fn enter(seat: &Seat) {
-    seat.gate.wait();
+    seat.gate.enter();
     IS_SIMULATED.set(true);
 }
 
@@ -66,8 +66,8 @@ pub(crate) fn wait(at_most: Option<Duration>, prepare: impl FnOnce(&mut World, T
     });
     if next.thread != own.thread {
         IS_SIMULATED.set(false);
-        next.gate.open();
-        enter(&own);
+        own.gate.give_way(&next.gate);
+        IS_SIMULATED.set(true);
     }
     with(|world| world.was_woken())
 }
