@@ -1,14 +1,14 @@
 //! One layer of the overlay: rows and tombstones, and what they weigh.
 
-use std::collections::BTreeMap;
-
 use bravo_model::{Key, Value};
+
+use super::rows::Rows;
 
 /// A row, or the mark that the layers below no longer count.
 pub(super) type Slot = Option<Value>;
 
-/// What a row costs beside its value's bytes: key and value handle inline in tree nodes that are
-/// about two thirds full, and the allocation behind the value.
+/// What a row costs beside its value's bytes: key and value handle inline in leaves that are
+/// two thirds full if keys come in no order, and the allocation behind the value.
 const ROW_OVERHEAD: u64 = 128;
 
 /// One table for each first byte of a key.
@@ -16,10 +16,9 @@ const TABLES: usize = 1 << u8::BITS;
 
 /// Rows of one layer with their weight.
 ///
-/// Each table has a tree of its own: most of them hold a few rows that each command asks for, and would lie deep in one
-/// tree with the many rows of the others.
+/// Each table has a map of its own, which remembers where that table was used last.
 pub(super) struct Layer {
-    tables: Box<[BTreeMap<Key, Slot>; TABLES]>,
+    tables: Box<[Option<Box<Rows<Slot>>>; TABLES]>,
     /// Those before this one are empty.
     lowest: usize,
     bytes: u64,
@@ -27,7 +26,7 @@ pub(super) struct Layer {
 
 impl Default for Layer {
     fn default() -> Self {
-        Self { tables: Box::new([const { BTreeMap::new() }; TABLES]), lowest: TABLES, bytes: 0 }
+        Self { tables: Box::new([const { None }; TABLES]), lowest: TABLES, bytes: 0 }
     }
 }
 
@@ -42,37 +41,43 @@ fn weight(slot: &Slot) -> u64 {
 
 impl Layer {
     pub(super) fn get(&self, key: &Key) -> Option<&Slot> {
-        self.tables[usize::from(key.tag())].get(key)
+        self.tables[usize::from(key.tag())].as_ref()?.get(key)
     }
 
     pub(super) fn put(&mut self, key: Key, slot: Slot) {
         let table = usize::from(key.tag());
         self.lowest = self.lowest.min(table);
         self.bytes += weight(&slot);
-        if let Some(old) = self.tables[table].insert(key, slot) {
+        if let Some(old) = self.tables[table].get_or_insert_default().insert(key, slot) {
             self.bytes -= weight(&old);
         }
     }
 
     pub(super) fn remove(&mut self, key: &Key) -> Option<Slot> {
-        let old = self.tables[usize::from(key.tag())].remove(key)?;
+        let old = self.tables[usize::from(key.tag())].as_mut()?.remove(key)?;
         self.bytes -= weight(&old);
         Some(old)
     }
 
     /// Removes the rows with `from <= key < to`, which are keys of one table; answers how many there were.
     pub(super) fn remove_range(&mut self, from: &Key, to: &Key) -> usize {
-        let removed = self.tables[usize::from(from.tag())].extract_if(*from..*to, |_, _| true);
-        removed.map(|(_, slot)| self.bytes -= weight(&slot)).count()
+        let Some(rows) = &mut self.tables[usize::from(from.tag())] else { return 0 };
+        let mut count = 0;
+        rows.remove_range(from, to, |slot| {
+            self.bytes -= weight(&slot);
+            count += 1;
+        });
+        count
     }
 
     pub(super) fn pop_first(&mut self) -> Option<(Key, Slot)> {
-        while self.tables.get(self.lowest)?.is_empty() {
+        loop {
+            if let Some((key, slot)) = self.tables.get_mut(self.lowest)?.as_mut().and_then(|rows| rows.pop_first()) {
+                self.bytes -= weight(&slot);
+                return Some((key, slot));
+            }
             self.lowest += 1;
         }
-        let (key, slot) = self.tables[self.lowest].pop_first()?;
-        self.bytes -= weight(&slot);
-        Some((key, slot))
     }
 
     /// Rows with `from <= key`, and `key < to` if there is such an end.
@@ -80,18 +85,21 @@ impl Layer {
         &'a self,
         from: &Key,
         to: Option<&Key>,
-    ) -> impl DoubleEndedIterator<Item = (&'a Key, &'a Slot)> + use<'a> {
+    ) -> impl Iterator<Item = (&'a Key, &'a Slot)> + use<'a> {
         let (from, to) = (*from, to.copied());
         let end = to.map_or(TABLES, |to| {
             let begins_a_table = to <= Key::new(&[to.tag()]);
             usize::from(to.tag()) + usize::from(!begins_a_table)
         });
         let tables = self.tables.get(usize::from(from.tag())..end).unwrap_or_default();
-        tables.iter().flat_map(move |rows| match to {
-            // An end before the beginning is an empty range, and not a panic.
-            Some(to) => rows.range(from..to.max(from)),
-            None => rows.range(from..),
-        })
+        let rows = tables.iter().flatten().flat_map(move |rows| rows.upwards(&from));
+        rows.map(|(key, slot)| (key, slot)).take_while(move |(key, _)| to.as_ref().is_none_or(|to| *key < to))
+    }
+
+    /// The rows of one table, descending; those with `key < to` if there is such an end.
+    pub(super) fn downwards(&self, tag: u8, to: Option<Key>) -> impl Iterator<Item = (&Key, &Slot)> {
+        let rows = self.tables[usize::from(tag)].iter().flat_map(move |rows| rows.downwards(to.as_ref()));
+        rows.map(|(key, slot)| (key, slot))
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -121,8 +129,8 @@ mod tests {
                 assert_eq!(range(from, Some(to)), keys[from.min(to)..to], "{from}..{to}");
             }
         }
-        let back: Vec<Key> = layer.range(&keys[1], Some(&keys[5])).rev().map(|(key, _)| *key).collect();
-        assert_eq!(back, [keys[4], keys[3], keys[2], keys[1]]);
+        let back: Vec<Key> = layer.downwards(3, Some(keys[3])).map(|(key, _)| *key).collect();
+        assert_eq!(back, [keys[2], keys[1]]);
         assert_eq!(std::iter::from_fn(|| layer.pop_first()).map(|(key, _)| key).collect::<Vec<_>>(), keys);
         assert!(layer.is_empty());
         layer.put(keys[1], None);

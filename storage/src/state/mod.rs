@@ -1,7 +1,7 @@
 //! The state of one Raft group: ordered rows in memory over an engine on disk.
 //!
 //! ```text
-//!   put, delete ──► active layer (BTreeMap)      the only layer while nobody holds a Frozen
+//!   put, delete ──► active layer                 the only layer while nobody holds a Frozen
 //!                   frozen layers (Arc)          what snapshots being written still look at
 //!                   pages (index in memory)      cold rows, some hundred per compressed page ──► engine (sled)
 //!                                                or a piece of the newest snapshot, if they are still as they were then
@@ -28,6 +28,7 @@ mod page;
 mod page_index;
 mod page_keys;
 mod reader;
+mod rows;
 mod saved;
 mod spill;
 mod spilled;

@@ -249,7 +249,7 @@ impl StateStore {
         let (floor, seen) = (Key::new(&[table.tag]), self.sweep.seen);
         let ceiling = table.tag.checked_add(1).map(|next| Key::new(&[next]));
         match table.coldest {
-            End::High => Box::new(self.active.range(&floor, seen.or(ceiling).as_ref()).rev()),
+            End::High => Box::new(self.active.downwards(table.tag, seen)),
             End::Low => {
                 let rows = self.active.range(&seen.unwrap_or(floor), ceiling.as_ref());
                 Box::new(rows.skip_while(move |(key, _)| seen.is_some_and(|seen| **key <= seen)))

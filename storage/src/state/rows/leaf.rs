@@ -1,0 +1,104 @@
+//! Some neighbouring rows, and the range of keys that belongs to them.
+
+use std::cmp::Ordering::{Equal, Greater, Less};
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bravo_model::Key;
+
+/// A full leaf takes 4 KiB.
+pub(super) const ROWS_MAX: usize = 64;
+
+/// The place of a leaf among all of its table.
+pub(super) type LeafId = usize;
+
+/// A place that is worth trying first. Readers on several threads overwrite it, so it is always checked.
+#[derive(Default)]
+pub(super) struct Hint(AtomicUsize);
+
+impl Hint {
+    #[inline]
+    pub(super) fn get(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    #[inline]
+    pub(super) fn set(&self, place: usize) {
+        self.0.store(place, Ordering::Relaxed);
+    }
+}
+
+pub(super) struct Leaf<V> {
+    /// Ascending. Empty only in a table's only leaf.
+    pub(super) rows: VecDeque<(Key, V)>,
+    /// The lowest key that belongs here.
+    pub(super) from: Key,
+    /// The lowest key of the next leaf, and that leaf.
+    pub(super) next: Option<(Key, LeafId)>,
+    pub(super) previous: Option<LeafId>,
+    /// The row that was found or added last.
+    recent: Hint,
+}
+
+impl<V> Leaf<V> {
+    /// A leaf for all keys.
+    pub(super) fn whole() -> Self {
+        Self { rows: VecDeque::new(), from: Key::LOWEST, next: None, previous: None, recent: Hint::default() }
+    }
+
+    /// A leaf for no key, so that a hint at it misses.
+    pub(super) fn unused() -> Self {
+        Self { next: Some((Key::LOWEST, 0)), ..Self::whole() }
+    }
+
+    #[inline]
+    pub(super) fn covers(&self, key: &Key) -> bool {
+        self.from <= *key && self.next.as_ref().is_none_or(|(end, _)| key < end)
+    }
+
+    /// Where the key is, or else where it would be.
+    #[inline]
+    pub(super) fn find(&self, key: &Key) -> Result<usize, usize> {
+        let (at, compare) = (self.recent.get(), |at: usize| self.rows.get(at).map(|(other, _)| key.cmp(other)));
+        let found = match compare(at) {
+            Some(Equal) => return Ok(at),
+            Some(Greater) => match compare(at + 1) {
+                Some(Equal) => Ok(at + 1),
+                Some(Less) | None => Err(at + 1),
+                Some(Greater) => self.search(key),
+            },
+            Some(Less) | None => self.search(key),
+        };
+        found.inspect(|at| self.recent.set(*at))
+    }
+
+    /// How many rows are below the key.
+    pub(super) fn rank(&self, key: &Key) -> usize {
+        self.find(key).unwrap_or_else(|at| at)
+    }
+
+    #[inline]
+    pub(super) fn insert(&mut self, at: usize, row: (Key, V)) {
+        self.recent.set(at);
+        if at == self.rows.len() { self.rows.push_back(row) } else { self.rows.insert(at, row) }
+    }
+
+    /// Adds a row to this full leaf, and answers a new one with the upper rows, which is yet to be linked. While keys ascend
+    /// the cut is where they are added, so that they leave full leaves behind.
+    pub(super) fn split(&mut self, at: usize, row: (Key, V)) -> Self {
+        let cut = if at == ROWS_MAX || at == self.recent.get() + 1 { at } else { ROWS_MAX / 2 };
+        let mut upper = Self { rows: VecDeque::with_capacity(ROWS_MAX), ..Self::whole() };
+        upper.rows.extend(self.rows.drain(cut..));
+        if at > cut || cut == ROWS_MAX {
+            upper.insert(at - cut, row);
+        } else {
+            self.insert(at, row);
+        }
+        Self { from: upper.rows[0].0, ..upper }
+    }
+
+    #[inline(never)]
+    fn search(&self, key: &Key) -> Result<usize, usize> {
+        self.rows.binary_search_by(|(other, _)| other.cmp(key))
+    }
+}
