@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Command, NewJob, UNIQUE_WHILE_KEPT};
+use crate::encoding;
 use crate::id::Name;
 use crate::row;
 use crate::rules;
@@ -80,15 +81,15 @@ impl Envelope {
         let encoded = match &self.scope {
             None => {
                 begun.push(ENVELOPE_VERSION);
-                postcard::to_extend(&rest, begun)
+                encoding::append(&mut begun, &rest)
             }
             Some(scope) => {
                 begun.push(ENVELOPE_VERSION_SCOPED);
-                postcard::to_extend(&(scope, rest), begun)
+                encoding::append(&mut begun, &(scope, rest))
             }
         };
         match encoded {
-            Ok(bytes) => bytes.into(),
+            Ok(()) => begun.into(),
             // Postcard fails on types without a length alone; there are none in an envelope.
             Err(error) => unreachable!("an envelope always encodes: {error}"),
         }

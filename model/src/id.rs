@@ -2,9 +2,9 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 use crate::code::{Code, Refusal};
 use crate::limits;
@@ -39,9 +39,9 @@ impl FromStr for JobId {
 }
 
 /// A queue, project or worker name: 1 to [`limits::NAME_BYTES_MAX`] bytes of letters, digits and
-/// `. _ - : / @`, shared by reference.
+/// `. _ - : / @`. A short one is kept inline, a long one shared by reference.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Name(Arc<str>);
+pub struct Name(SmolStr);
 
 impl Name {
     /// Checks and makes a name; `what` is the field it came from, for the refusal.
@@ -106,7 +106,7 @@ impl Serialize for Name {
     }
 }
 
-// By hand, since names are read with every job: one allocation and no intermediate string.
+// By hand, since names are read with every job: no intermediate string.
 impl<'de> Deserialize<'de> for Name {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Text;

@@ -24,6 +24,7 @@ mod bucket;
 pub mod bulk;
 pub mod code;
 pub mod command;
+mod encoding;
 mod envelope;
 mod fair;
 pub mod filter;

@@ -240,7 +240,7 @@ pub(crate) fn step(count: &mut u64, up: bool) {
 /// Reads a row. Rows are checksummed below, so that one which does not decode is of a later version: see
 /// [`Read::unreadable`].
 pub(crate) fn read<T: DeserializeOwned>(rows: &(impl Read + ?Sized), key: &Key) -> Option<T> {
-    parse(rows, key, &rows.get(key)?)
+    parse(rows, key, &*rows.peek(key)?)
 }
 
 /// Reads the value of a row that is at hand.

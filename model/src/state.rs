@@ -10,6 +10,7 @@ use crate::Time;
 use crate::apply::Hooks;
 use crate::apply::workflow::Step;
 use crate::command::QueueDefinition;
+use crate::encoding;
 use crate::happened::Happened;
 use crate::id::Name;
 use crate::job::{Job, JobState};
@@ -49,7 +50,7 @@ pub(crate) struct State<'a> {
     pub(crate) paused: bool,
     /// The backup that the rows are from, if they are from one.
     pub(crate) restored: Option<Restored>,
-    queues: BTreeMap<u32, Queue>,
+    queues: BTreeMap<u32, Box<Queue>>,
     numbers: BTreeMap<Name, u32>,
     /// What projects have here, as far as the entry changed it.
     pub(crate) usages: BTreeMap<Name, Usage>,
@@ -209,11 +210,9 @@ impl<'a> State<'a> {
 
     pub(crate) fn put<T: Serialize>(&mut self, key: Key, value: &T) {
         self.scratch.clear();
-        let mut buffer = std::mem::take(&mut self.scratch);
         // Postcard fails on types without a length alone; no row is one.
-        if let Ok(bytes) = postcard::to_extend(value, std::mem::take(&mut buffer)) {
-            self.txn.put(key, Value::copy_from_slice(&bytes));
-            self.scratch = bytes;
+        if encoding::append(&mut self.scratch, value).is_ok() {
+            self.txn.put(key, Value::copy_from_slice(&self.scratch));
         }
     }
 
@@ -223,7 +222,7 @@ impl<'a> State<'a> {
 
     pub(crate) fn job(&self, seq: u64) -> Option<Job> {
         let key = table::by_seq(tag::JOB, seq);
-        let value = self.rows().get(&key)?;
+        let value = self.rows().peek(&key)?;
         // The general way reports a row that cannot be read.
         job_row::decode(&value).or_else(|| row::parse(self.rows(), &key, &value))
     }
@@ -256,7 +255,7 @@ impl<'a> State<'a> {
             flow_stored: Flow::default(),
             def_changed: true,
         };
-        self.queues.insert(number, queue);
+        self.queues.insert(number, Box::new(queue));
         number
     }
 
@@ -295,14 +294,14 @@ impl<'a> State<'a> {
             let def = row::read(txn, &table::by_queue(tag::QUEUE, number));
             let stored: Option<Stats> = row::read(txn, &table::by_queue(tag::STATS, number));
             let flow: Flow = row::read(txn, &table::by_queue(tag::FLOW, number)).unwrap_or_default();
-            Queue {
+            Box::new(Queue {
                 def: def.unwrap_or_else(|| row::undefined(Name::lost())),
                 stats: stored.clone().unwrap_or_default(),
                 stored,
                 flow,
                 flow_stored: flow,
                 def_changed: false,
-            }
+            })
         })
     }
 

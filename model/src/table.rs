@@ -334,6 +334,7 @@ pub(crate) fn half(parts: &[&str]) -> u64 {
 }
 
 /// A key of a tag and parts.
+#[inline(always)] // The lengths of the parts are constants where it is called.
 pub(crate) fn key(tag: u8, parts: &[&[u8]]) -> Key {
     let mut bytes = [0; Key::BYTES_MAX];
     bytes[0] = tag;
@@ -350,12 +351,11 @@ pub(crate) fn key(tag: u8, parts: &[&[u8]]) -> Key {
 
 /// The first key after all that begin with `prefix`.
 pub(crate) fn after(prefix: &Key) -> Key {
-    let mut bytes = prefix.as_slice().to_vec();
-    while let Some(last) = bytes.pop() {
-        if let Some(next) = last.checked_add(1) {
-            bytes.push(next);
-            return Key::new(&bytes);
-        }
+    let mut bytes = [0; Key::BYTES_MAX];
+    if let Some(last) = prefix.as_slice().iter().rposition(|byte| *byte < u8::MAX) {
+        bytes[..=last].copy_from_slice(&prefix.as_slice()[..=last]);
+        bytes[last] += 1;
+        return Key::new(&bytes[..=last]);
     }
     Key::new(&[0xff; Key::BYTES_MAX])
 }

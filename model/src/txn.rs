@@ -1,5 +1,6 @@
 //! The only door between the model and its tables: ordered keys, opaque values.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
@@ -22,6 +23,7 @@ impl Key {
 
     /// A key of these bytes. Key layouts are fixed at compile time, so that a longer one is a
     /// programming error; it is cut in release and caught by the debug assertion.
+    #[inline]
     pub fn new(bytes: &[u8]) -> Self {
         debug_assert!(bytes.len() <= Self::BYTES_MAX, "a key layout outgrew Key::BYTES_MAX");
         let len = bytes.len().min(Self::BYTES_MAX);
@@ -32,6 +34,7 @@ impl Key {
     }
 
     /// The key's bytes.
+    #[inline]
     pub fn as_slice(&self) -> &[u8] {
         &self.0[..self.0[Self::BYTES_MAX] as usize]
     }
@@ -77,6 +80,11 @@ impl fmt::Debug for Key {
 pub trait Read {
     /// The row under `key`.
     fn get(&self, key: &Key) -> Option<Value>;
+
+    /// The same, for a caller that does not keep it: the first clone of a value allocates, and that stays with the row.
+    fn peek(&self, key: &Key) -> Option<Cow<'_, Value>> {
+        self.get(key).map(Cow::Owned)
+    }
 
     /// Visits rows with `from <= key < to` in key order until `visit` answers false.
     fn scan(&self, from: &Key, to: &Key, visit: &mut dyn FnMut(&Key, &Value) -> bool);

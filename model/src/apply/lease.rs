@@ -25,11 +25,13 @@ struct Budget {
     aside: u32,
     /// What was seen of the queue so far.
     sight: Sight,
+    /// What other partitions call lane 0, once a job of it was given. Its jobs are all of one project.
+    first_lane: Option<u64>,
 }
 
 /// What became of one job at the front.
 enum Met {
-    Given(LeasedJob),
+    Given,
     Aside,
     /// It died: jobs it held back may now stand before the next one that was read.
     Died,
@@ -53,7 +55,7 @@ impl State<'_> {
         }
         let jobs = u64::from(lease.max).min(self.allowed(number, lease.held_max));
         let (bytes, sight) = (u64::from(lease.bytes_max), Sight::new(jobs));
-        let mut budget = Budget { jobs, bytes, aside: limits::SWEEP_MAX, sight };
+        let mut budget = Budget { jobs, bytes, aside: limits::SWEEP_MAX, sight, first_lane: None };
         let mut jobs = Vec::new();
         while budget.jobs > 0 && budget.aside > 0 && self.give_front(number, lease, &mut budget, &mut jobs) {}
         if !jobs.is_empty() {
@@ -120,11 +122,8 @@ impl State<'_> {
                 budget.aside = budget.aside.saturating_sub(1);
                 continue;
             };
-            match self.meet(job, lease, budget, given.is_empty()) {
-                Met::Given(job) => {
-                    given.push(job);
-                    budget.sight.gave();
-                }
+            match self.meet(job, lease, budget, given) {
+                Met::Given => budget.sight.gave(),
                 Met::Aside => budget.aside = budget.aside.saturating_sub(1),
                 Met::Died => {
                     budget.aside = budget.aside.saturating_sub(1);
@@ -159,7 +158,7 @@ impl State<'_> {
         }
     }
 
-    fn meet(&mut self, old: Job, lease: &Lease, budget: &mut Budget, first: bool) -> Met {
+    fn meet(&mut self, old: Job, lease: &Lease, budget: &mut Budget, given: &mut Vec<LeasedJob>) -> Met {
         let now = self.now();
         if old.deadline.is_some_and(|deadline| deadline <= now) {
             self.die(&old, old.clone(), Some(DEADLINE_EXCEEDED));
@@ -172,7 +171,7 @@ impl State<'_> {
         let beside = LeasedJob::bytes_beside(&old.metadata, old.progress.as_deref(), old.error.as_deref());
         let bytes = u64::from(old.keeping.payload_bytes).saturating_add(beside as u64);
         let bytes = bytes.saturating_add(self.journal_leased(old.seq));
-        if bytes > budget.bytes && !first {
+        if bytes > budget.bytes && !given.is_empty() {
             return Met::Full;
         }
         budget.bytes = budget.bytes.saturating_sub(bytes);
@@ -180,7 +179,10 @@ impl State<'_> {
         let number = old.keeping.queue_number;
         let lease_ms = lease.lease_ms.unwrap_or(self.queue(number).def.config.lease_ms);
         let charged = self.estimate(number, old.keeping.lane);
-        let lane = if old.keeping.lane == 0 { fair::plain_lane(old.project.as_str()) } else { old.keeping.lane };
+        let lane = match old.keeping.lane {
+            0 => *budget.first_lane.get_or_insert_with(|| fair::plain_lane(old.project.as_str())),
+            lane => lane,
+        };
         let mut job = old.clone();
         job.state = JobState::Leased;
         job.attempt = job.attempt.saturating_add(1);
@@ -196,7 +198,7 @@ impl State<'_> {
         job.keeping.place = Place::Nowhere;
         job.keeping.charged = charged;
         self.transition(Some(&old), Some(&job));
-        Met::Given(LeasedJob {
+        given.push(LeasedJob {
             seq: job.seq,
             queue: job.queue,
             project: job.project,
@@ -212,7 +214,8 @@ impl State<'_> {
             priority: job.priority,
             ready_at: job.run_at,
             lane,
-        })
+        });
+        Met::Given
     }
 
     /// The answer, with what the caller may do about jobs that are left.

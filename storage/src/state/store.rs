@@ -1,5 +1,6 @@
 //! The store that `apply` works on.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -196,10 +197,14 @@ impl StateStore {
 
 impl Read for StateStore {
     fn get(&self, key: &Key) -> Option<Value> {
+        self.peek(key).map(Cow::into_owned)
+    }
+
+    fn peek(&self, key: &Key) -> Option<Cow<'_, Value>> {
         if let Some(slot) = self.slot(key) {
-            return slot.clone();
+            return slot.as_ref().map(Cow::Borrowed);
         }
-        self.reader.get(self.pages.covering(key)?, key)
+        self.reader.get(self.pages.covering(key)?, key).map(Cow::Owned)
     }
 
     fn scan(&self, from: &Key, to: &Key, visit: &mut dyn FnMut(&Key, &Value) -> bool) {
