@@ -3,6 +3,7 @@
 mod cluster;
 mod enqueue_stream;
 mod events;
+mod implement;
 mod jobs;
 mod keda;
 mod queues;

@@ -9,6 +9,7 @@ use bravo_model::Refusal;
 use futures_util::stream::{self, BoxStream};
 use tonic::{Request, Response, Status};
 
+use super::implement::implement;
 use super::{Api, call_of, unary, until_over};
 use crate::app::App;
 use crate::call::Call;
@@ -17,33 +18,35 @@ use crate::service::streams::{self, Follow};
 
 pub(super) const EMIT: &str = "/bravo.v1.Streams/Emit";
 
-#[tonic::async_trait]
-impl Streams for Api {
-    type FollowStream = BoxStream<'static, Result<proto::FollowResponse, Status>>;
+implement!(
+    /// What runs tell those who watch them.
+    impl Streams for Api {
+        type FollowStream = BoxStream<'static, Result<proto::FollowResponse, Status>>;
 
-    async fn emit(&self, request: Request<proto::EmitRequest>) -> Result<Response<proto::EmitResponse>, Status> {
-        let call = call_of(&request)?;
-        unary(&call, emit(&self.app, &call, request.into_inner())).await
-    }
-
-    async fn follow(&self, request: Request<proto::FollowRequest>) -> Result<Response<Self::FollowStream>, Status> {
-        let call = call_of(&request)?;
-        let in_flight = request.extensions().get::<InFlight>().cloned();
-        let message = request.into_inner();
-        let cursor = Some(message.cursor.as_str()).filter(|cursor| !cursor.is_empty());
-        let id = message.id.parse().map_err(status_of)?;
-        let follow = Follow::start(&self.app, &call, id, ("cursor", cursor)).await.map_err(status_of)?;
-        // It only waits from here on.
-        if let Some(in_flight) = in_flight {
-            in_flight.leave();
+        async fn emit(&self, request: Request<proto::EmitRequest>) -> Result<Response<proto::EmitResponse>, Status> {
+            let call = call_of(&request)?;
+            unary(&call, emit(&self.app, &call, request.into_inner())).await
         }
-        let events = stream::unfold(follow, |follow| async move {
-            let mut follow = follow?;
-            Some((follow.next().await?, Some(follow)))
-        });
-        Ok(Response::new(until_over(self, &call, events)))
+
+        async fn follow(&self, request: Request<proto::FollowRequest>) -> Result<Response<Self::FollowStream>, Status> {
+            let call = call_of(&request)?;
+            let in_flight = request.extensions().get::<InFlight>().cloned();
+            let message = request.into_inner();
+            let cursor = Some(message.cursor.as_str()).filter(|cursor| !cursor.is_empty());
+            let id = message.id.parse().map_err(status_of)?;
+            let follow = Follow::start(&self.app, &call, id, ("cursor", cursor)).await.map_err(status_of)?;
+            // It only waits from here on.
+            if let Some(in_flight) = in_flight {
+                in_flight.leave();
+            }
+            let events = stream::unfold(follow, |follow| async move {
+                let mut follow = follow?;
+                Some((follow.next().await?, Some(follow)))
+            });
+            Ok(Response::new(until_over(self, &call, events)))
+        }
     }
-}
+);
 
 /// `Emit`, by itself or on a worker's stream: a key is the same in both.
 pub(super) async fn emit(
