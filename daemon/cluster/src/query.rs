@@ -8,6 +8,7 @@ use bravo_model::quota::{Quota, Usage};
 use bravo_model::schedule::Timetable;
 use bravo_model::workflow::{Event, TaskState};
 use bravo_model::{Code, JobState, Name, Read, Refusal, limits, rules, view};
+use futures_util::future::BoxFuture;
 
 use crate::protocol::{
     AnyAnswer, AnyQuery, ArtifactsPage, AuditPage, EventsRead, ItemsRead, JobRead, JobsPage, JournalRead, LeasesLeft,
@@ -297,12 +298,14 @@ fn task_ids(rows: &impl Read, seq: u64) -> Option<Vec<Name>> {
 }
 
 /// The job with payload and result, of one moment.
-async fn job(replica: &Replica, seq: u64) -> Result<Option<JobRead>, Refusal> {
-    let keys = [view::payload_key(seq), view::result_key(seq)];
-    let read = |state: &_| Some((view::job(state, seq)?, view::failed_attempts(state, seq)));
-    let (job, mut values) = replica.payloads(&keys, read).await?;
-    let (result, payload) = (values.pop().flatten(), values.pop().flatten());
-    Ok(job.map(|(job, failed)| JobRead { job, payload, result, failed }))
+fn job(replica: &Replica, seq: u64) -> BoxFuture<'_, Result<Option<JobRead>, Refusal>> {
+    Box::pin(async move {
+        let keys = [view::payload_key(seq), view::result_key(seq)];
+        let read = |state: &_| Some((view::job(state, seq)?, view::failed_attempts(state, seq)));
+        let (job, mut values) = replica.payloads(&keys, read).await?;
+        let (result, payload) = (values.pop().flatten(), values.pop().flatten());
+        Ok(job.map(|(job, failed)| JobRead { job, payload, result, failed }))
+    })
 }
 
 /// All queues' counts.

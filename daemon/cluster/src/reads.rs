@@ -15,6 +15,7 @@ use bravo_common::ids::{GroupId, NodeId};
 use bravo_common::telemetry::events::ReadServed;
 use bravo_common::time::wall_clock;
 use bravo_model::{Refusal, Time};
+use futures_util::future::BoxFuture;
 
 use crate::protocol::{AnyAnswer, AnyQuery, Query, QueryReplica};
 use crate::query;
@@ -113,7 +114,18 @@ impl Cluster {
         Ok((answer_to::<Q>(answer)?, as_of))
     }
 
-    async fn query_shared(
+    fn query_shared<'a>(
+        &'a self,
+        spread: &'a Spread,
+        kind: Kind,
+        group: GroupId,
+        query: AnyQuery,
+        bounds: (u64, Instant),
+    ) -> BoxFuture<'a, Result<AnswerAsOf, Refusal>> {
+        Box::pin(self.query_replica_or_leader(spread, kind, group, query, bounds))
+    }
+
+    async fn query_replica_or_leader(
         &self,
         spread: &Spread,
         kind: Kind,

@@ -18,7 +18,7 @@ use bravo_common::ids::{META_GROUP, NodeId};
 use bravo_model::rules::{self, Rules};
 use bravo_model::{Code, Command, Envelope, Refusal};
 use bravo_storage::identity::{Identity, IdentityError};
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 
 use crate::protocol::{Build, GetBuild, LiftFolder, version};
 use crate::router::{CallError, Cluster, Repeat};
@@ -132,16 +132,18 @@ impl Upgrade {
     }
 
     /// How far the cluster is on its way to the newest rules.
-    pub async fn standing(&self) -> Standing {
-        let asks = self.cluster.members().into_keys().map(|node| async move {
-            let build = match tokio::time::timeout(PATIENCE, self.cluster.call(node, GetBuild)).await {
-                Ok(Ok(build)) => Some(build),
-                Ok(Err(CallError::Transport(TransportError::Unsupported(_)))) => Some(first_build()),
-                _ => None,
-            };
-            (node, build)
-        });
-        Standing { rules: self.cluster.rules(), newest: rules::NEWEST, nodes: join_all(asks).await }
+    pub fn standing(&self) -> BoxFuture<'_, Standing> {
+        Box::pin(async move {
+            let asks = self.cluster.members().into_keys().map(|node| async move {
+                let build = match tokio::time::timeout(PATIENCE, self.cluster.call(node, GetBuild)).await {
+                    Ok(Ok(build)) => Some(build),
+                    Ok(Err(CallError::Transport(TransportError::Unsupported(_)))) => Some(first_build()),
+                    _ => None,
+                };
+                (node, build)
+            });
+            Standing { rules: self.cluster.rules(), newest: rules::NEWEST, nodes: join_all(asks).await }
+        })
     }
 
     /// Has the cluster go by the newest rules from now on. No node can go back to an earlier version afterwards.

@@ -9,6 +9,7 @@ use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -34,6 +35,11 @@ impl Tasks {
     /// Runs what a single request, connection or message needs, until it is done or the node stops. A panic ends nothing
     /// else: whoever waits for it gets no answer.
     pub fn spawn_request<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) {
+        self.spawn(Box::pin(work.map(drop)));
+    }
+
+    /// Not generic, so that tokio's code for a task is compiled once.
+    fn spawn(&self, work: BoxFuture<'static, ()>) {
         let stop = self.stop.clone();
         self.running.spawn(async move {
             stop.run_until_cancelled(work).await;

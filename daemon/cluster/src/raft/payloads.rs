@@ -3,6 +3,7 @@
 use bravo_common::ids::group_name;
 use bravo_model::{Code, Key, Payload, Read, Refusal, view};
 use bravo_storage::state::{EngineError, Place, StateStore};
+use futures_util::future::BoxFuture;
 
 use super::replica::Replica;
 
@@ -45,22 +46,25 @@ impl Replica {
         self.is_sound().map(|()| read)
     }
 
-    async fn fetch(&self, places: Vec<Place>) -> Result<Vec<Option<Payload>>, EngineError> {
-        let mut payloads = Vec::with_capacity(places.len());
-        for place in places {
-            let value = match place {
-                Place::Memory(value) => value,
-                Place::Engine(row) => self.cache.value(&row).await?,
-                Place::Nowhere => {
-                    payloads.push(None);
-                    continue;
-                }
-            };
-            // A payload that cannot be decoded exists, and must not be reported as absent.
-            let payload = view::decode_payload(&value).ok_or_else(|| EngineError::Unreadable("a payload".into()))?;
-            payloads.push(Some(payload));
-        }
-        Ok(payloads)
+    fn fetch(&self, places: Vec<Place>) -> BoxFuture<'_, Result<Vec<Option<Payload>>, EngineError>> {
+        Box::pin(async move {
+            let mut payloads = Vec::with_capacity(places.len());
+            for place in places {
+                let value = match place {
+                    Place::Memory(value) => value,
+                    Place::Engine(row) => self.cache.value(&row).await?,
+                    Place::Nowhere => {
+                        payloads.push(None);
+                        continue;
+                    }
+                };
+                // A payload that cannot be decoded exists, and must not be reported as absent.
+                let payload =
+                    view::decode_payload(&value).ok_or_else(|| EngineError::Unreadable("a payload".into()))?;
+                payloads.push(Some(payload));
+            }
+            Ok(payloads)
+        })
     }
 
     /// Whether what was read of this replica until now counts. Once a row could not be read, it may have been taken for

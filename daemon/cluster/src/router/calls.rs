@@ -140,10 +140,16 @@ impl Cluster {
         if node == self.node {
             return Ok(self.respond(node, request).await);
         }
-        let unreachable = || TransportError::Unreachable { node, detail: "it is not a member".into() };
-        let address = self.members.address(node).ok_or_else(unreachable)?;
-        let peer = self.transport.peer(node, &address);
-        if peer.is_cut_off() { self.request_by_another(node, request).await } else { peer.request(request).await }
+        self.request_peer(node, request).await
+    }
+
+    fn request_peer(&self, node: NodeId, request: Request) -> BoxFuture<'_, Result<Response, TransportError>> {
+        Box::pin(async move {
+            let unreachable = || TransportError::Unreachable { node, detail: "it is not a member".into() };
+            let address = self.members.address(node).ok_or_else(unreachable)?;
+            let peer = self.transport.peer(node, &address);
+            if peer.is_cut_off() { self.request_by_another(node, request).await } else { peer.request(request).await }
+        })
     }
 }
 

@@ -6,6 +6,7 @@ use bravo_common::ids::{GroupId, NodeId, group_name};
 use bravo_model::command::Lease;
 use bravo_model::planted::Bug;
 use bravo_model::{Code, Envelope, Refusal, Reply};
+use futures_util::future::BoxFuture;
 
 use super::Cluster;
 use super::calls::wrong_reply;
@@ -123,14 +124,24 @@ impl Cluster {
         repeat: Repeat,
         deadline: Instant,
     ) -> Result<C::Reply, Refusal> {
-        let response = self.request_leader(group, &call.into(), repeat, deadline).await?;
+        let response = self.request_leader(group, call.into(), repeat, deadline).await?;
         C::from_response(response).map_err(|other| Refusal::new(Code::Internal, wrong_reply(&other)))
     }
 
-    async fn request_leader(
+    fn request_leader(
         &self,
         group: GroupId,
-        request: &Request,
+        request: Request,
+        repeat: Repeat,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Response, Refusal>> {
+        Box::pin(self.follow_leader(group, request, repeat, deadline))
+    }
+
+    async fn follow_leader(
+        &self,
+        group: GroupId,
+        request: Request,
         repeat: Repeat,
         deadline: Instant,
     ) -> Result<Response, Refusal> {

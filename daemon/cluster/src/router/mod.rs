@@ -1,4 +1,7 @@
 //! The whole cluster as one node sees it: its members, its replicas of the groups, and the way to each leader.
+//!
+//! The ways to leaders and peers are boxed. Otherwise each handler's future would hold all of the transport's, and the compiler
+//! would check that once for each handler and generate it once for each crate.
 
 pub mod calls;
 mod groups;

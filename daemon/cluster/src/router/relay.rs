@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bravo_common::ids::NodeId;
+use futures_util::future::BoxFuture;
 use rand::seq::IndexedRandom;
 
 use super::Cluster;
@@ -26,15 +27,17 @@ impl Cluster {
     }
 
     /// Passes on what another node asks of a third one.
-    pub(super) async fn relay(&self, relay: Relay) -> Response {
-        let Some(peer) = self.reachable(relay.to) else {
-            return Response::Unreachable(format!("node {} does not reach it either", self.node));
-        };
-        match peer.request(relay.into()).await {
-            Ok(answer) => answer,
-            Err(error @ TransportError::Unreachable { .. }) => Response::Unreachable(error.to_string()),
-            Err(error) => Response::Unknown(error.to_string()),
-        }
+    pub(super) fn relay(&self, relay: Relay) -> BoxFuture<'_, Response> {
+        Box::pin(async move {
+            let Some(peer) = self.reachable(relay.to) else {
+                return Response::Unreachable(format!("node {} does not reach it either", self.node));
+            };
+            match peer.request(relay.into()).await {
+                Ok(answer) => answer,
+                Err(error @ TransportError::Unreachable { .. }) => Response::Unreachable(error.to_string()),
+                Err(error) => Response::Unknown(error.to_string()),
+            }
+        })
     }
 
     fn reachable(&self, node: NodeId) -> Option<Arc<Peer>> {

@@ -17,7 +17,7 @@ use bravo_model::limits::CODED_BYTES_MIN;
 use bravo_storage::blob::{self, Hash};
 use bytes::Bytes;
 use futures_util::StreamExt;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
 
 use super::place::places;
@@ -95,28 +95,31 @@ impl Artifacts {
     }
 
     /// Says that parts of an upload are in use; answers whether each of them would still be acknowledged.
-    pub async fn renew_parts(self: &Arc<Self>, group: GroupId, parts: &[Part]) -> bool {
-        let whole: Vec<Hash> = parts.iter().filter(|part| part.shards.is_none()).map(|part| part.chunk.hash).collect();
-        if !whole.is_empty() && !self.renew_chunks(group, &whole).await {
-            return false;
-        }
-        let nodes: Vec<NodeId> = self.cluster.members().into_keys().collect();
-        let coded = |part: &Part| Some((places(&part.chunk.hash, &nodes)?, part.shards?.hashes));
-        let (mut asked, mut counts) = (BTreeMap::<NodeId, Vec<(usize, Hash)>>::new(), Vec::new());
-        for (places, hashes) in parts.iter().filter_map(coded) {
-            for (node, hash) in places.into_iter().zip(hashes) {
-                asked.entry(node).or_default().push((counts.len(), hash));
+    pub fn renew_parts<'a>(self: &'a Arc<Self>, group: GroupId, parts: &'a [Part]) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let whole: Vec<Hash> =
+                parts.iter().filter(|part| part.shards.is_none()).map(|part| part.chunk.hash).collect();
+            if !whole.is_empty() && !self.renew_chunks(group, &whole).await {
+                return false;
             }
-            counts.push(0);
-        }
-        let renewals = asked.into_iter().map(|(node, shards)| async move {
-            let held = self.renew_at(node, shards.iter().map(|(_, hash)| *hash).collect()).await;
-            shards.into_iter().zip(held).filter(|(_, held)| *held).map(|((part, _), _)| part).collect::<Vec<_>>()
-        });
-        for part in join_all(renewals).await.into_iter().flatten() {
-            counts[part] += 1;
-        }
-        counts.into_iter().all(|count| count >= ACKNOWLEDGED)
+            let nodes: Vec<NodeId> = self.cluster.members().into_keys().collect();
+            let coded = |part: &Part| Some((places(&part.chunk.hash, &nodes)?, part.shards?.hashes));
+            let (mut asked, mut counts) = (BTreeMap::<NodeId, Vec<(usize, Hash)>>::new(), Vec::new());
+            for (places, hashes) in parts.iter().filter_map(coded) {
+                for (node, hash) in places.into_iter().zip(hashes) {
+                    asked.entry(node).or_default().push((counts.len(), hash));
+                }
+                counts.push(0);
+            }
+            let renewals = asked.into_iter().map(|(node, shards)| async move {
+                let held = self.renew_at(node, shards.iter().map(|(_, hash)| *hash).collect()).await;
+                shards.into_iter().zip(held).filter(|(_, held)| *held).map(|((part, _), _)| part).collect::<Vec<_>>()
+            });
+            for part in join_all(renewals).await.into_iter().flatten() {
+                counts[part] += 1;
+            }
+            counts.into_iter().all(|count| count >= ACKNOWLEDGED)
+        })
     }
 
     /// A part's plain bytes, from the nodes' disks; kept on none of them.

@@ -13,6 +13,7 @@ use bravo_common::ids::{GroupId, META_GROUP, NodeId, partition_group};
 use bravo_model::restore::{BackupId, Restore, Step};
 use bravo_model::{Code, Command, Envelope, Refusal, rules};
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
@@ -114,25 +115,32 @@ impl Backups {
 
     /// Fills the groups of this cluster, which must be empty, from a backup that was checked. If this breaks off, it can
     /// be done again with the same backup, and until then the cluster does nothing else.
-    async fn restore_from(self: &Arc<Self>, file: &Arc<File>, of: &Checked, paused: bool) -> Result<(), Refusal> {
-        let backup = of.head.backup;
-        let pause = if paused { pause_rules() } else { rules::OLDEST };
-        self.must_go_by(of.rules.max(pause)).await?;
-        let partitions = || (0..self.cluster.partitions()).map(partition_group);
-        for step in [Step::Check, Step::Begin] {
-            for group in std::iter::once(META_GROUP).chain(partitions()) {
-                self.step(group, backup, step.clone()).await?;
+    fn restore_from<'a>(
+        self: &'a Arc<Self>,
+        file: &'a Arc<File>,
+        of: &'a Checked,
+        paused: bool,
+    ) -> BoxFuture<'a, Result<(), Refusal>> {
+        Box::pin(async move {
+            let backup = of.head.backup;
+            let pause = if paused { pause_rules() } else { rules::OLDEST };
+            self.must_go_by(of.rules.max(pause)).await?;
+            let partitions = || (0..self.cluster.partitions()).map(partition_group);
+            for step in [Step::Check, Step::Begin] {
+                for group in std::iter::once(META_GROUP).chain(partitions()) {
+                    self.step(group, backup, step.clone()).await?;
+                }
             }
-        }
-        tracing::info!("restoring a backup: until it is done, the cluster does nothing else");
-        self.fill(file, backup).await?;
-        // Nodes go by meta: when it is done, all is.
-        for group in partitions().chain([META_GROUP]) {
-            self.pause(group, paused).await?;
-            self.step(group, backup, Step::End).await?;
-        }
-        tracing::info!("the backup is restored");
-        Ok(())
+            tracing::info!("restoring a backup: until it is done, the cluster does nothing else");
+            self.fill(file, backup).await?;
+            // Nodes go by meta: when it is done, all is.
+            for group in partitions().chain([META_GROUP]) {
+                self.pause(group, paused).await?;
+                self.step(group, backup, Step::End).await?;
+            }
+            tracing::info!("the backup is restored");
+            Ok(())
+        })
     }
 
     async fn step(&self, group: GroupId, backup: BackupId, step: Step) -> Result<(), Refusal> {

@@ -15,6 +15,7 @@ use bravo_common::ids::META_GROUP;
 use bravo_model::{Code, Refusal, rules};
 use bravo_storage::state::Frozen;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 
 use super::chunks::List;
@@ -67,49 +68,55 @@ const WRITTEN_WITHIN: Duration = Duration::from_millis(500);
 impl Backups {
     /// Begins a backup, whose bytes come out of the receiver. An end without the last part means that there is none. An error behind that part: artifacts are missing that could not be read, and the caller did not
     /// say that it `looks` for them in the backup.
-    pub async fn take(self: &Arc<Self>, looks: bool) -> Result<mpsc::Receiver<Result<Bytes, Refusal>>, Refusal> {
-        let turn = self.turn()?;
-        if self.cluster.is_restoring() {
-            return Err(Refusal::retry_after(Code::Shed, "the cluster is being restored itself", 10_000));
-        }
-        // A group that does not answer is better told before the first byte.
-        for group in self.cluster.groups() {
-            self.applied_at_leader(group).await?;
-        }
-        let (stage, list) = (Stage::new(&self.cluster, &self.dir)?, List::new(&self.dir)?);
-        let (sender, receiver) = mpsc::channel(1);
-        let (this, out) = (self.clone(), Out(sender));
-        self.cluster.tasks.spawn_request(async move {
-            let sent = send(&this, stage, list, &out).await;
-            let failed = match sent {
-                Ok(missing) if missing.count == 0 => {
-                    // There is room again when the connection has taken the last part, and none if the caller left.
-                    if out.0.reserve().await.is_ok() {
-                        this.last.note().await;
-                    }
-                    None
-                }
-                Ok(missing) => {
-                    let some: Vec<String> = missing.artifacts.iter().take(TOLD_MAX).map(ToString::to_string).collect();
-                    let (missing, some) = (missing.count, some.join(", "));
-                    tracing::warn!(missing, some, "a backup lacks versions of artifacts, which no node could read");
-                    (!looks).then(|| failed(&"artifacts are missing, and the rest is there"))
-                }
-                Err(refusal) => {
-                    tracing::warn!(%refusal, "a backup was not finished");
-                    Some(refusal)
-                }
-            };
-            if let Some(refusal) = failed
-                && let Ok(place) = out.0.reserve().await
-            {
-                // It breaks the connection off, with what that has taken and not written yet.
-                tokio::time::sleep(WRITTEN_WITHIN).await;
-                place.send(Err(refusal));
+    pub fn take(
+        self: &Arc<Self>,
+        looks: bool,
+    ) -> BoxFuture<'_, Result<mpsc::Receiver<Result<Bytes, Refusal>>, Refusal>> {
+        Box::pin(async move {
+            let turn = self.turn()?;
+            if self.cluster.is_restoring() {
+                return Err(Refusal::retry_after(Code::Shed, "the cluster is being restored itself", 10_000));
             }
-            drop(turn);
-        });
-        Ok(receiver)
+            // A group that does not answer is better told before the first byte.
+            for group in self.cluster.groups() {
+                self.applied_at_leader(group).await?;
+            }
+            let (stage, list) = (Stage::new(&self.cluster, &self.dir)?, List::new(&self.dir)?);
+            let (sender, receiver) = mpsc::channel(1);
+            let (this, out) = (self.clone(), Out(sender));
+            self.cluster.tasks.spawn_request(async move {
+                let sent = send(&this, stage, list, &out).await;
+                let failed = match sent {
+                    Ok(missing) if missing.count == 0 => {
+                        // There is room again when the connection has taken the last part, and none if the caller left.
+                        if out.0.reserve().await.is_ok() {
+                            this.last.note().await;
+                        }
+                        None
+                    }
+                    Ok(missing) => {
+                        let some: Vec<String> =
+                            missing.artifacts.iter().take(TOLD_MAX).map(ToString::to_string).collect();
+                        let (missing, some) = (missing.count, some.join(", "));
+                        tracing::warn!(missing, some, "a backup lacks versions of artifacts, which no node could read");
+                        (!looks).then(|| failed(&"artifacts are missing, and the rest is there"))
+                    }
+                    Err(refusal) => {
+                        tracing::warn!(%refusal, "a backup was not finished");
+                        Some(refusal)
+                    }
+                };
+                if let Some(refusal) = failed
+                    && let Ok(place) = out.0.reserve().await
+                {
+                    // It breaks the connection off, with what that has taken and not written yet.
+                    tokio::time::sleep(WRITTEN_WITHIN).await;
+                    place.send(Err(refusal));
+                }
+                drop(turn);
+            });
+            Ok(receiver)
+        })
     }
 
     async fn applied_at_leader(&self, group: &Group) -> Result<u64, Refusal> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bravo_model::command::Lease;
 use bravo_model::{Code, Name, Refusal};
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -28,34 +28,36 @@ impl Dispatch {
 
     /// Leases from whatever partition but `skip` has something now. Runs apart from the call, so that what is leased when
     /// the caller leaves is given back.
-    pub async fn lease_now(
-        self: &Arc<Self>,
-        card: &Arc<Card>,
+    pub fn lease_now<'a>(
+        self: &'a Arc<Self>,
+        card: &'a Arc<Card>,
         mut lease: Lease,
         skip: Option<u16>,
-    ) -> Result<Undelivered, Refusal> {
-        // As far as its own standing and that of the type of agent lets it.
-        let gate = self.balance.gate(&self.cluster, &lease.queue);
-        let allowed = card.quota.take(lease.max);
-        let through = gate.as_ref().map_or(allowed, |gate| gate.take(allowed));
-        card.quota.put_back(allowed - through);
-        if through == 0 {
-            return Ok(Undelivered::new(self));
-        }
-        lease.max = through;
-        let (sender, receiver) = oneshot::channel();
-        let (this, card) = (self.clone(), card.clone());
-        tokio::spawn(async move {
-            let leased = this.ask_in_turn(lease, skip).await;
-            let used = leased.as_ref().map_or(0, |leased| u32::try_from(leased.len()).unwrap_or(u32::MAX));
-            let unused = through.saturating_sub(used);
-            card.quota.put_back(unused);
-            if let Some(gate) = gate {
-                gate.put_back(unused);
+    ) -> BoxFuture<'a, Result<Undelivered, Refusal>> {
+        Box::pin(async move {
+            // As far as its own standing and that of the type of agent lets it.
+            let gate = self.balance.gate(&self.cluster, &lease.queue);
+            let allowed = card.quota.take(lease.max);
+            let through = gate.as_ref().map_or(allowed, |gate| gate.take(allowed));
+            card.quota.put_back(allowed - through);
+            if through == 0 {
+                return Ok(Undelivered::new(self));
             }
-            let _ = sender.send(leased);
-        });
-        receiver.await.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "the lease was given up")))
+            lease.max = through;
+            let (sender, receiver) = oneshot::channel();
+            let (this, card) = (self.clone(), card.clone());
+            tokio::spawn(async move {
+                let leased = this.ask_in_turn(lease, skip).await;
+                let used = leased.as_ref().map_or(0, |leased| u32::try_from(leased.len()).unwrap_or(u32::MAX));
+                let unused = through.saturating_sub(used);
+                card.quota.put_back(unused);
+                if let Some(gate) = gate {
+                    gate.put_back(unused);
+                }
+                let _ = sender.send(leased);
+            });
+            receiver.await.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "the lease was given up")))
+        })
     }
 
     async fn ask_in_turn(self: &Arc<Self>, lease: Lease, skip: Option<u16>) -> Result<Undelivered, Refusal> {

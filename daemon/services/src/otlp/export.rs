@@ -7,6 +7,7 @@ use std::time::Duration;
 use bravo_cluster::Cluster;
 use bravo_common::config::Config;
 use bravo_common::telemetry::copies::{self, Line};
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -82,6 +83,11 @@ impl Export {
     where
         F: Future<Output = String> + Send + 'static,
     {
+        self.measure_by(cluster, Box::new(move || Box::pin(read())));
+    }
+
+    /// Not generic, so that the clients of HTTP and gRPC are compiled in this crate alone.
+    fn measure_by(&self, cluster: &Cluster, read: Box<dyn Fn() -> BoxFuture<'static, String> + Send>) {
         if let Some((target, interval)) = &self.settings.metrics {
             let sending = metrics::run(Sender::new(target.clone()), self.origin(cluster), *interval, read);
             cluster.tasks.spawn_essential("exporting metrics", sending);

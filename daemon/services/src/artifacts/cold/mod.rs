@@ -24,7 +24,7 @@ use bravo_model::lifecycle::{Class, Stay};
 use bravo_model::{Code, Refusal};
 use bravo_storage::blob;
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 
 use name::path_of;
 pub use tier::Tier;
@@ -70,33 +70,35 @@ impl Artifacts {
 
     /// A chunk of a version wherever it is: among the nodes' chunks, or in the tier. `name` tells the stay
     /// that the version was last known to have; it may have moved on since.
-    pub async fn chunk_of(self: &Arc<Self>, name: ColdName, part: Part) -> Result<Bytes, Refusal> {
-        let hash = part.chunk.hash;
-        match on_disk(&self.store, move |blobs| blobs.get(&hash)).await {
-            Ok(Some(bytes)) => return Ok(bytes),
-            Ok(None) => {}
-            Err(detail) => tracing::warn!(detail, "a chunk cannot be read here; it is fetched from elsewhere"),
-        }
-        let hot = name.stay.class == Class::Hot;
-        if hot
-            && self.keeps_chunks_of(partition_group(name.partition))
-            && part.shards.is_none()
-            && let Some(bytes) = self.fetch_chunk(hash).await
-        {
-            return Ok(bytes);
-        }
-        if !hot
-            && !self.tier.is_shared()
-            && let Ok(Some(found)) = self.get_own_cold(name, hash).await
-        {
-            return Ok(found.plain);
-        }
-        let from_afar = || {
-            let this = self.clone();
-            // A copy, since what came may be a part of a larger buffer, which the cache does not count.
-            async move { this.chunk_from_afar(name, part).await.map(|plain| Bytes::copy_from_slice(&plain)) }
-        };
-        self.cache.get_or_load(hash, from_afar).await
+    pub fn chunk_of(self: &Arc<Self>, name: ColdName, part: Part) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+        Box::pin(async move {
+            let hash = part.chunk.hash;
+            match on_disk(&self.store, move |blobs| blobs.get(&hash)).await {
+                Ok(Some(bytes)) => return Ok(bytes),
+                Ok(None) => {}
+                Err(detail) => tracing::warn!(detail, "a chunk cannot be read here; it is fetched from elsewhere"),
+            }
+            let hot = name.stay.class == Class::Hot;
+            if hot
+                && self.keeps_chunks_of(partition_group(name.partition))
+                && part.shards.is_none()
+                && let Some(bytes) = self.fetch_chunk(hash).await
+            {
+                return Ok(bytes);
+            }
+            if !hot
+                && !self.tier.is_shared()
+                && let Ok(Some(found)) = self.get_own_cold(name, hash).await
+            {
+                return Ok(found.plain);
+            }
+            let from_afar = || {
+                let this = self.clone();
+                // A copy, since what came may be a part of a larger buffer, which the cache does not count.
+                async move { this.chunk_from_afar(name, part).await.map(|plain| Bytes::copy_from_slice(&plain)) }
+            };
+            self.cache.get_or_load(hash, from_afar).await
+        })
     }
 
     /// A chunk that this node is not to keep.
