@@ -29,6 +29,7 @@ const TURN_MS = Number(seconds) * 1_000;
 const target = resolve(process.env.CARGO_TARGET_DIR ?? fileURLToPath(new URL("../target", import.meta.url)));
 const program = (name) => resolve(process.env.BRAVO_BIN ?? join(target, "release"), name);
 const { chromium } = createRequire(join(target, "dashboard/package.json"))("@playwright/test");
+const FIND_CHROMIUM = "command -v chromium || command -v chromium-headless-shell";
 const urls = [0, 10, 20].map((step) => `http://127.0.0.1:${Number(port) + step}`);
 
 function mean(values) {
@@ -46,7 +47,7 @@ async function bench(...more) {
 }
 
 async function inBrowser(use) {
-    const executablePath = execFileSync("which", ["chromium"], { encoding: "utf8" }).trim();
+    const executablePath = execFileSync("sh", ["-c", FIND_CHROMIUM], { encoding: "utf8" }).trim();
     const browser = await chromium.launch({ executablePath });
     return use(browser).finally(() => browser.close());
 }

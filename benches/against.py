@@ -1,0 +1,68 @@
+"""One build against another: the same loads at new clusters of three processes, by turns. Needs Linux.
+
+python3 benches/against.py FOLDER_OF_PROGRAMS OTHER_BRAVOD [--rounds N] [--seconds N] [--only LOAD ...] [--port N]
+
+The load comes from the folder's `bravo` for both. Ratios are taken within each round, since a machine's speed changes.
+"""
+
+import argparse
+import json
+import statistics
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+from backlog import Cluster
+
+LOADS = {
+    "batches": "--batch 64",
+    "single": "--batch 1",
+    "rest": "--batch 1 --transport rest",
+    "rate": "--mode mixed --rate 1000 --workers 8",
+}
+
+
+def measure(programs: Path, load: str, args: argparse.Namespace) -> dict[str, float]:
+    with ExitStack() as stack:
+        cluster = Cluster(programs, args.port, 3, stack)
+        pids = ",".join(str(node.pid) for node in cluster.nodes.values())
+        options = ["--output", "json", "--daemon-pids", pids, "--seconds", args.seconds, "--warmup", 1]
+        report = json.loads(cluster.bravo("bench", *options, *LOADS[load].split()))
+        if report["errors"]:
+            raise SystemExit(f"calls failed: {report['errors']}")
+        return {
+            "jobs/s": report["finished_per_second"],
+            "CPU-s per 100,000": report["daemon_cpu_seconds_per_100k_jobs"],
+            "most memory of a node, MiB": cluster.memory_mib(),
+        }
+
+
+def compare(own: Path, other: Path, load: str, args: argparse.Namespace) -> None:
+    orders = [(own, other) if turn % 2 else (other, own) for turn in range(args.rounds)]
+    rounds = [{programs: measure(programs, load, args) for programs in order} for order in orders]
+    for figure in rounds[0][own]:
+        this, that = (statistics.median(found[programs][figure] for found in rounds) for programs in (own, other))
+        ratios = [found[own][figure] / found[other][figure] for found in rounds]
+        ratio = f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+        print(f"{load}, {figure}: {this:.1f} against {that:.1f}, ratio {ratio}", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=Path)
+    parser.add_argument("other", type=Path)
+    parser.add_argument("--rounds", type=int, default=6)
+    parser.add_argument("--seconds", type=int, default=4)
+    parser.add_argument("--only", nargs="+", choices=LOADS, default=list(LOADS))
+    parser.add_argument("--port", type=int, default=17700)
+    args = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="bravo-against-") as folder:
+        own, other = args.programs.resolve(), Path(folder)
+        (other / "bravo").symlink_to(own / "bravo")
+        (other / "bravod").symlink_to(args.other.resolve())
+        for load in args.only:
+            compare(own, other, load, args)
+
+
+if __name__ == "__main__":
+    main()
