@@ -33,7 +33,7 @@ class Cluster:
         self.programs = programs
         self.folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bravo-backlog-")))
         self.nodes: dict[int, subprocess.Popen[bytes]] = {}
-        stack.callback(lambda: [self.kill(id) for id in list(self.nodes)])
+        stack.callback(self.kill_all)
         ports = {id: port + 10 * id for id in range(1, nodes + 1)}
         self.urls = {id: f"http://127.0.0.1:{port}" for id, port in ports.items()}
         member = '{{ id = {}, public = "127.0.0.1:{}", peer = "127.0.0.1:{}" }}'
@@ -56,6 +56,10 @@ class Cluster:
         node = self.nodes.pop(id)
         node.kill()
         node.wait()
+
+    def kill_all(self) -> None:
+        for id in list(self.nodes):
+            self.kill(id)
 
     def bravo(self, *arguments: object) -> bytes:
         line = [str(self.programs / "bravo"), *map(str, arguments)]
