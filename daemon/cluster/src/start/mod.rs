@@ -149,23 +149,24 @@ impl ClusterNode {
 
     /// Hands over what this node leads.
     pub fn hand_over(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            leadership::hand_over(&self.cluster).await;
-        })
+        Box::pin(leadership::hand_over(&self.cluster))
     }
 
     /// Stops the groups, then all background tasks, and closes the log.
     pub fn stop(self) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            for group in self.cluster.groups() {
-                let _ = group.raft.shutdown().await;
-            }
-            self.arrival.tasks.stop().await;
-            self.arrival.transport.close().await;
-            self.disk.cache.close().await;
-            let log = self.disk.log;
-            let _ = tokio::task::spawn_blocking(move || log.close()).await;
-        })
+        Box::pin(self.close())
+    }
+
+    /// No `async` block, which would take only the fields that it names and drop the others before the groups stop.
+    async fn close(self) {
+        for group in self.cluster.groups() {
+            let _ = group.raft.shutdown().await;
+        }
+        self.arrival.tasks.stop().await;
+        self.arrival.transport.close().await;
+        self.disk.cache.close().await;
+        let log = self.disk.log;
+        let _ = tokio::task::spawn_blocking(move || log.close()).await;
     }
 
     /// Why the node must end, if it must: the cluster does not take it in, a replica or an essential task failed, or a disk.
