@@ -13,6 +13,7 @@ use bravo_daemon::dev;
 use bravo_daemon::node::Node;
 use bravo_services::dispatch::Dispatch;
 use tempfile::TempDir;
+use tracing_subscriber::EnvFilter;
 
 static NEXT_RANGE: AtomicU16 = AtomicU16::new(0);
 
@@ -48,8 +49,12 @@ impl Embedded {
         Ok(this)
     }
 
-    /// Makes a cluster and starts none of its nodes.
+    /// Makes a cluster and starts none of its nodes. They log what `RUST_LOG` asks for.
     pub fn prepare(nodes: u16) -> anyhow::Result<Self> {
+        if let Ok(filter) = EnvFilter::try_from_default_env() {
+            // It fails for all but the first cluster of the process.
+            let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
+        }
         let dir = tempfile::tempdir()?;
         let mut configs = dev::configs(dir.path(), nodes, ports())?;
         for config in &mut configs {
