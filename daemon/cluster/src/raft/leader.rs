@@ -19,6 +19,8 @@ use crate::raft_types::stored::Vote;
 
 /// A group that has lost its leader has the next one within this time, if nothing is wrong and elections are not set to be slower.
 const CHANGE_WITHIN: Duration = Duration::from_secs(1);
+/// Pause after a look that could not tell whether this node leads.
+const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 /// The leader of a group as this node knows it.
 pub(super) struct KnownLeader {
@@ -187,7 +189,12 @@ impl Group {
         let (replica, mut metrics) = (&*self.replica, self.raft.server_metrics());
         let mut findings = replica.watch_findings();
         loop {
-            let now = metrics.borrow_and_update().current_leader;
+            let told = metrics.borrow_and_update().clone();
+            // openraft tells of a change before its full metrics have it, and all below reads those. No other change need
+            // follow: a leader that missed this one would hold its group for ever, and take no call.
+            let is_early = self
+                .look(|all| (all.state, all.current_leader, all.vote) != (told.state, told.current_leader, told.vote));
+            let now = told.current_leader;
             // A replica that differs may pass its log on until it has handed over, but its answers would be wrong.
             let is_leader = now == Some(replica.node) && self.raft.is_leader() && !replica.differs();
             if is_leader {
@@ -199,7 +206,7 @@ impl Group {
                 // Reading before this node has applied all earlier entries would be stale.
                 let asked = Moment::now();
                 if !self.confirm(ReadPolicy::ReadIndex).await || term() != now_term {
-                    tokio::time::sleep(Duration::from_millis(5)).await;
+                    tokio::time::sleep(LOOK_AGAIN).await;
                     continue;
                 }
                 replica.led_at(asked);
@@ -212,6 +219,10 @@ impl Group {
                 biased;
                 changed = metrics.changed() => changed.is_err(),
                 _ = findings.changed() => false,
+                () = tokio::time::sleep(LOOK_AGAIN), if is_early => {
+                    tracing::debug!(group = replica.group, state = ?told.state, ?leader, "looking again who leads");
+                    false
+                }
             };
             if has_ended {
                 replica.stopped.store(true, Ordering::Release);
