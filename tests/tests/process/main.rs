@@ -18,6 +18,7 @@ mod fairness;
 mod full_disk;
 mod healing;
 mod kills;
+mod late;
 mod links;
 mod members;
 mod otlp;

@@ -154,6 +154,11 @@ impl Replica {
         if self.is_set_aside() { Duration::MAX } else { self.known_leader.progress.age(self.applied()) }
     }
 
+    /// Whether this replica had all that was committed at some moment since the node started.
+    pub(crate) fn was_current(&self) -> bool {
+        self.known_leader.progress.age(self.applied()) < Duration::MAX
+    }
+
     /// The leader is this one now; none: nobody that this node knows of.
     fn set_leader(&self, leader: Option<NodeId>, term: u64) {
         if leader.is_some() {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use bravo_common::ids::{GroupId, NodeId, group_name};
+use bravo_common::ids::{GroupId, META_GROUP, NodeId, group_name};
 use bravo_model::command::Lease;
 use bravo_model::planted::Bug;
 use bravo_model::{Code, Envelope, Refusal, Reply};
@@ -114,6 +114,22 @@ impl Cluster {
     /// the group for a while, however many it leads.
     pub async fn transfer(&self, group: GroupId, to: NodeId, deadline: Instant) -> Result<(), Refusal> {
         self.call_leader(group, TransferLeadership { group, to }, Repeat::Safe, deadline).await
+    }
+
+    /// Waits until this node's replica of meta has caught up once, for as long as a call looks for a leader. Before that a new
+    /// node knows no queue, quota or rule, and would send jobs to partitions where their limits do not count.
+    pub async fn until_informed(&self, deadline: Instant) -> Result<(), Refusal> {
+        let meta = &self.known_group(META_GROUP)?.replica;
+        let give_up = (meta.began + LEADERLESS_MAX).max(Instant::now() + LEADERLESS_MIN).min(deadline);
+        while !meta.was_current() {
+            if Instant::now() + RETRY_PAUSE >= give_up {
+                let detail =
+                    "this node has not caught up with the cluster since it started: ask again, or ask another one";
+                return Err(Refusal::retry_after(Code::NoLeader, detail, 100));
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        Ok(())
     }
 
     /// Calls the group's leader until it replies or `deadline` passes; at least once.

@@ -37,6 +37,7 @@ pub(crate) async fn spawn(
     id: JobId,
     spawn: Spawn,
 ) -> Result<proto::SpawnResponse, Refusal> {
+    app.cluster.until_informed(call.deadline).await?;
     let payloads = spawn.jobs.iter().map(|child| &child.job.payload).filter(|payload| payload.json);
     depth::check_text("jobs", payloads.map(|payload| payload.bytes.as_ref()))?;
     let queues =

@@ -45,6 +45,7 @@ pub(crate) async fn put(
             let job = convert::job(job)?;
             let payload = job.payload.json.then_some(job.payload.bytes.as_ref());
             depth::check_text("job", payload.into_iter().chain([job.metadata.as_ref()]))?;
+            app.cluster.until_informed(call.deadline).await?;
             let named = std::iter::once(("job.queue".to_owned(), &job.queue));
             app.definitions.refuse_unknown(&app.cluster, named)?;
             Target::Job(Box::new(job))

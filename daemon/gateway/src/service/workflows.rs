@@ -210,6 +210,7 @@ pub(crate) async fn add_tasks(
     let tasks = RawJson(request.tasks);
     let there = known.clone();
     let tasks = blocking(move || definition::added(&tasks, &parts, &there)).await??;
+    app.cluster.until_informed(call.deadline).await?;
     app.definitions.refuse_unknown(&app.cluster, definition::queues(&tasks, None).into_iter())?;
     // Adding the same tasks again changes nothing, and costs nothing.
     let new: Vec<NewTask> = tasks.iter().filter(|task| !known.contains(task.id.as_str())).cloned().collect();

@@ -12,15 +12,15 @@ use std::sync::Arc;
 use bravo_api::proto;
 use bravo_cluster::protocol::queries;
 use bravo_cluster::{Repeat, homes};
-use bravo_common::ids::partition_group;
+use bravo_common::ids::{META_GROUP, partition_group};
 use bravo_model::command::{Idempotency, NewJob};
 use bravo_model::placement::Plan;
-use bravo_model::{Code, Command, Envelope, Refusal, Reply, rules};
+use bravo_model::{Command, Envelope, Refusal, Reply, rules};
 
 use super::all_or_none::{self, Outcome};
 use super::permit::Permit;
 use super::portions::{by_rules, partition_of, split};
-use super::{repeated, response, under_way};
+use super::{configured_anew, repeated, response, under_way};
 use crate::app::App;
 use crate::call::Call;
 use crate::service::{quotas, wrong_reply};
@@ -74,7 +74,8 @@ impl<'a> Keyed<'a> {
         if placed.is_none() && self.is_at_home(&usual) {
             return self.at_home(jobs).await;
         }
-        let may_plan = self.app.cluster.rules() >= rules::PLACEMENT;
+        // Meta is raised last, and a new node's replicas of the partitions may still be empty.
+        let may_plan = self.app.cluster.group(META_GROUP).is_some_and(|meta| meta.replica.rules() >= rules::PLACEMENT);
         self.in_several(&jobs, &usual, placed.or_else(|| may_plan.then(|| usual.clone()))).await
     }
 
@@ -202,12 +203,4 @@ impl<'a> Keyed<'a> {
     async fn propose(&self, envelope: &Envelope) -> Result<Reply, Refusal> {
         self.app.cluster.propose(partition_group(self.home), envelope, Repeat::Safe, self.call.deadline).await
     }
-}
-
-/// The same call went to several partitions before, as its queue was configured otherwise.
-fn configured_anew() -> Refusal {
-    Refusal::new(
-        Code::Conflict,
-        "the queue was configured anew since this key first came; look for the first call's jobs",
-    )
 }

@@ -44,6 +44,7 @@ pub(crate) async fn enqueue(
     mut jobs: Vec<NewJob>,
     digest: impl FnOnce() -> [u8; 16],
 ) -> Result<proto::EnqueueResponse, Refusal> {
+    app.cluster.until_informed(call.deadline).await?;
     check(app, call, &jobs)?;
     call.trace(jobs.iter_mut().map(|job| &mut job.metadata));
     if jobs.iter().any(|job| !job.metadata.is_empty()) {
@@ -87,4 +88,12 @@ fn response(jobs: impl IntoIterator<Item = (u16, Enqueued)>) -> proto::EnqueueRe
 pub(super) fn under_way() -> Refusal {
     let detail = "the same call is under way elsewhere, and its outcome is unknown: repeat with the same key";
     Refusal::retry_after(Code::NoLeader, detail, 100)
+}
+
+/// The same call went to other partitions before, as its queue was configured otherwise.
+fn configured_anew() -> Refusal {
+    Refusal::new(
+        Code::Conflict,
+        "the queue was configured anew since this key first came; look for the first call's jobs",
+    )
 }

@@ -123,6 +123,7 @@ pub(crate) async fn prepare(
             wrongs.push(FieldError::new(field, format!("1 to {}", limits::HORIZON_MS_MAX)));
         }
     }
+    app.cluster.until_informed(call.deadline).await?;
     let made = match make(app, call, request).await {
         Ok(made) if wrongs.is_empty() => made,
         Err(rejection) if rejection.refusal.code != Code::InvalidArgument => return Err(rejection),

@@ -18,6 +18,7 @@ use bravo_model::{Command, Envelope, Refusal, Reply};
 use futures_util::future::{join_all, try_join_all};
 use tokio::sync::oneshot;
 
+use super::configured_anew;
 use super::portions::Portion;
 use crate::app::App;
 use crate::call::Call;
@@ -102,6 +103,8 @@ fn judge(replies: Vec<Replied>, is_own: bool) -> Verdict {
             Ok(Reply::Enqueued(answers)) if answers.len() == places.len() => {
                 jobs.extend(places.into_iter().zip(answers).map(|(place, job)| (place, (partition, job))));
             }
+            // The first call was split in another way and kept no plan. It may have been acknowledged, so its jobs stay.
+            Ok(Reply::Enqueued(_)) => return Verdict::Settled(Outcome::Unknown(Some(configured_anew()))),
             Ok(Reply::Done) => withdrawn = withdrawn.or(Some(partition)),
             Ok(other) => unknown = Some(wrong_reply(&other)),
             Err(refusal) if refusal.code.changed_nothing() => refused = refused.or(Some((partition, refusal))),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 
 use bravo_model::command::NewJob;
-use bravo_model::{Entry, Key, Name, Payload, Time, Value, view};
+use bravo_model::{Code, Entry, Key, Name, Payload, Time, Value, view};
 use futures_util::FutureExt;
 
 use super::*;
@@ -81,4 +81,13 @@ fn a_repetition_that_met_a_withdrawal_takes_its_jobs_out_and_keeps_later_ones_ou
     partitions.pass(APART_MS);
     assert!(matches!(partitions.repeat(), Verdict::Withdraw { .. }));
     assert_eq!(partitions.jobs(), [false, false]);
+}
+
+#[test]
+fn a_repetition_that_is_split_in_another_way_is_told_so_and_withdraws_nothing() {
+    let Verdict::Settled(Outcome::All(mut first)) = Partitions::default().repeat() else { panic!("it is not taken") };
+    let kept = Reply::Enqueued(vec![first.remove(0).1]);
+    let replies = vec![(2, vec![2], Err(Refusal::new(Code::QueueFull, "full"))), (0, vec![0, 1], Ok(kept))];
+    let Verdict::Settled(Outcome::Unknown(Some(refusal))) = judge(replies, false) else { panic!("it is withdrawn") };
+    assert_eq!(refusal.code, Code::Conflict);
 }
