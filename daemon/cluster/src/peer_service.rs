@@ -211,8 +211,9 @@ impl Service for PeerService {
     }
 }
 
-fn committed(request: &AppendRequest) -> u64 {
-    request.leader_commit.map_or(0, |last| last.index)
+/// The last entry that is committed. A new leader does not know that until it has committed one of its own.
+fn committed(request: &AppendRequest) -> Option<u64> {
+    request.leader_commit.filter(|last| last.term == request.vote.term).map(|last| last.index)
 }
 
 type RaftFailure = openraft::errors::RaftError<crate::raft_types::TypeConfig>;
@@ -230,4 +231,21 @@ async fn heartbeat(group: &Group, request: AppendRequest, now: Time) -> Result<C
         group.replica.hear_of(leader, committed, now);
     }
     Ok(ControlAnswer::Append(appended(result), group.replica.condition()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft_types::stored::{LogId, Vote};
+
+    #[test]
+    fn a_follower_is_not_current_by_the_word_of_a_leader_that_has_committed_nothing_yet() {
+        let told = |leader_commit| {
+            let vote = Vote { term: 3, candidate: 1, is_leader: true };
+            committed(&AppendRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit })
+        };
+        assert_eq!(told(None), None);
+        assert_eq!(told(Some(LogId { term: 2, index: 7 })), None);
+        assert_eq!(told(Some(LogId { term: 3, index: 9 })), Some(9));
+    }
 }

@@ -136,10 +136,11 @@ impl Replica {
         *last = [Some((leader, Instant::now())), last[0].filter(|(id, _)| *id != leader).or(last[1])];
     }
 
-    /// The group's leader said how far it has committed when its clock showed that. A node that was stopped for a while
-    /// finds what was said meanwhile.
-    pub(crate) fn hear_of(&self, leader: NodeId, committed: u64, said: Time) {
+    /// The group's leader said how far it has committed, if it knew, when its clock showed that. A node that was stopped for
+    /// a while finds what was said meanwhile.
+    pub(crate) fn hear_of(&self, leader: NodeId, committed: Option<u64>, said: Time) {
         self.learn_of(leader);
+        let Some(committed) = committed else { return };
         let ago = Duration::from_millis(self.clock.now().saturating_sub(said));
         self.known_leader.progress.hear(committed, self.applied(), Moment::now() - ago);
     }
