@@ -227,9 +227,13 @@ async fn a_receiver_that_is_gone_is_sent_nothing_more() {
     enqueue("wh-gone", "wh-gone", 1).await;
     receiver.until(1).await;
     let deadline = Instant::now() + Duration::from_secs(10);
-    while get("/api/v1/webhooks/g?project_id=wh-gone").await.ok()["disabled"] != true {
-        assert!(Instant::now() < deadline, "it is not disabled");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+    // Each node sends by what its own replica says.
+    let own = "/api/v1/webhooks/g?project_id=wh-gone&consistency=stale&max_staleness_ms=60000";
+    for node in nodes() {
+        while call_at(*node, Method::GET, own, &[], "").await.json()["disabled"] != true {
+            assert!(Instant::now() < deadline, "it is not disabled at {node}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
     }
     // An event of the time before is dropped too, whoever makes it now.
     enqueue("wh-gone", "wh-gone", 5).await;
