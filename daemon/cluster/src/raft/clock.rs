@@ -27,6 +27,8 @@ const PULL_MAX: i64 = 10;
 const YIELD_SHARE: Time = 100;
 /// What a node's wall clock showed counts for so long.
 const WALL_KNOWN: Duration = Duration::from_secs(60);
+/// Wall clocks that differ by at most so many milliseconds agree.
+const WALL_SKEW: Time = 50;
 
 /// One group's clock on this node.
 pub struct StateClock {
@@ -43,8 +45,26 @@ struct Inner {
     told: Moment,
     /// Whether one has since this process started.
     heard: bool,
-    /// What the wall clocks of other nodes showed, and when.
-    walls: BTreeMap<NodeId, (Time, Moment)>,
+    /// What the wall clocks of other nodes showed.
+    walls: BTreeMap<NodeId, Reading>,
+}
+
+/// Another node's wall clock, read at some moment of a call.
+#[derive(Clone, Copy)]
+struct Reading {
+    wall: Time,
+    arrived: Moment,
+    took: Duration,
+}
+
+impl Reading {
+    /// What that clock shows when this node's shows `own`. If the call's time explains the difference, the two agree. Otherwise
+    /// a slow link would start the state's time late, and the next restart of all nodes would skip that much of each delay.
+    fn beside(&self, own: Time, now: Moment) -> Time {
+        let least = self.wall.saturating_add(now.since(self.arrived).as_millis() as Time);
+        let most = least.saturating_add(self.took.as_millis() as Time);
+        if own <= most.saturating_add(WALL_SKEW) { own.clamp(least, most) } else { least }
+    }
 }
 
 /// How far a leader had committed when it was last heard, and as of when this replica has all of that.
@@ -132,9 +152,9 @@ impl StateClock {
         if inner.heard { inner.told.elapsed() } else { Duration::MAX }
     }
 
-    /// Another node said what its wall clock shows.
-    pub fn wall_of(&self, node: NodeId, wall: Time) {
-        self.inner.lock().walls.insert(node, (wall, Moment::now()));
+    /// Another node said what its wall clock shows, in a call that took so long.
+    pub fn wall_of(&self, node: NodeId, wall: Time, took: Duration) {
+        self.inner.lock().walls.insert(node, Reading { wall, arrived: Moment::now(), took });
     }
 
     /// This node starts to lead: if no replica has told the time since this process started, the
@@ -202,10 +222,8 @@ impl Inner {
     /// The median of the nodes' wall clocks, of which this one's shows `own`; of two the lower one, as nothing may come
     /// too early.
     fn wall(&self, own: Time, now: Moment) -> Time {
-        let ages = self.walls.values().map(|(wall, at)| (wall, now.since(*at)));
-        let others =
-            ages.filter(|(_, age)| *age < WALL_KNOWN).map(|(wall, age)| wall.saturating_add(age.as_millis() as Time));
-        let mut walls: Vec<Time> = others.chain([own]).collect();
+        let others = self.walls.values().filter(|reading| now.since(reading.arrived) < WALL_KNOWN);
+        let mut walls: Vec<Time> = others.map(|reading| reading.beside(own, now)).chain([own]).collect();
         walls.sort_unstable();
         walls.get((walls.len() - 1) / 2).copied().unwrap_or(own)
     }
@@ -276,16 +294,16 @@ mod tests {
         const HOUR: Time = 3_600_000;
         for wrong in [HOUR, wall_clock().wrapping_neg() / 2, HOUR.wrapping_neg()] {
             let clock = StateClock::default();
-            clock.wall_of(2, wall_clock().wrapping_add(HOUR));
-            clock.wall_of(3, wall_clock().wrapping_add(wrong));
-            clock.wall_of(4, wall_clock());
-            clock.wall_of(5, wall_clock());
+            clock.wall_of(2, wall_clock().wrapping_add(HOUR), Duration::ZERO);
+            clock.wall_of(3, wall_clock().wrapping_add(wrong), Duration::ZERO);
+            clock.wall_of(4, wall_clock(), Duration::ZERO);
+            clock.wall_of(5, wall_clock(), Duration::ZERO);
             clock.lead();
             assert!(clock.now().abs_diff(wall_clock()) < 60_000, "{wrong}");
         }
         // One of two is wrong, and nobody knows which: nothing comes too early.
         let clock = StateClock::default();
-        clock.wall_of(2, wall_clock() - HOUR);
+        clock.wall_of(2, wall_clock() - HOUR, Duration::ZERO);
         clock.lead();
         assert!(clock.now().abs_diff(wall_clock() - HOUR) < 60_000);
     }
@@ -293,10 +311,22 @@ mod tests {
     #[test]
     fn a_clock_that_was_not_heard_of_for_a_minute_does_not_count() {
         let start = Moment::now();
-        let walls = BTreeMap::from([(2, (9_000, start)), (3, (9_000, start))]);
+        let reading = Reading { wall: 9_000, arrived: start, took: Duration::ZERO };
+        let walls = BTreeMap::from([(2, reading), (3, reading)]);
         let clock = Inner { walls, ..Inner::new(start) };
         assert_eq!(clock.wall(5_000, start + Duration::from_secs(1)), 10_000);
         assert_eq!(clock.wall(5_000, start + Duration::from_secs(60)), 5_000);
+    }
+
+    #[test]
+    fn an_answer_that_was_long_under_way_is_not_taken_for_a_clock_that_is_behind() {
+        let arrived = Moment::now();
+        let reading = Reading { wall: 9_000, arrived, took: Duration::from_millis(200) };
+        let clock = Inner { walls: BTreeMap::from([(2, reading)]), ..Inner::new(arrived) };
+        assert_eq!(clock.wall(9_170, arrived), 9_170);
+        assert_eq!(clock.wall(9_202, arrived), 9_200, "the whole delay was on the way back");
+        assert_eq!(clock.wall(12_000, arrived), 9_000, "one of the two is wrong, and nothing may come too early");
+        assert_eq!(clock.wall(6_000, arrived), 6_000);
     }
 
     #[test]

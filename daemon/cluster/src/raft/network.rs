@@ -98,7 +98,7 @@ impl Network {
         let call = Control::Heartbeat(self.replica.group, request.into(), self.replica.clock.tell());
         match self.peer.control(&call).await.map_err(|error| rpc(&error))? {
             ControlAnswer::Append(result, condition) => {
-                self.replica.note_condition(self.node, condition);
+                self.replica.note_condition(self.node, condition, sent.elapsed());
                 if result.is_ok() {
                     self.replica.leadership.followers.follows(self.node, term, sent);
                 }
@@ -143,7 +143,7 @@ impl Network {
                     let answer = sent.map_err(|e| rpc(&e))?.await.map_err(|_| rpc(&TransportError::Closed))?;
                     match transport::unpack::<AppendAnswer>(&answer).map_err(|e| rpc(&e))? {
                         Ok((result, condition)) => {
-                            replica.note_condition(node, condition);
+                            replica.note_condition(node, condition, at.elapsed());
                             let result = taken(result);
                             if let Ok(last) = result {
                                 replica.leadership.followers.follows(node, term, at);
@@ -277,9 +277,10 @@ impl RaftNetworkV2<TypeConfig> for Network {
 
 impl Network {
     async fn ask_vote(&self, call: Control) -> Result<VoteResponse, RpcError> {
+        let sent = Moment::now();
         match self.peer.control(&call).await.map_err(|error| rpc(&error))? {
             ControlAnswer::Vote(response, condition) => {
-                self.replica.note_condition(self.node, condition);
+                self.replica.note_condition(self.node, condition, sent.elapsed());
                 self.replica.hear_vote_of_another(&response.vote);
                 Ok(response.into())
             }

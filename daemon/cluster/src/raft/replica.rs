@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bravo_common::ids::{GroupId, NodeId, group_name, group_partition};
 use bravo_common::telemetry::events::{WebhookDelivered, WorkflowEnded};
@@ -164,9 +164,9 @@ impl Replica {
         Condition { wall: wall_clock(), is_low: self.disk_space.is_low() }
     }
 
-    /// Another node said this of itself.
-    pub(super) fn note_condition(&self, node: NodeId, condition: Condition) {
-        self.clock.wall_of(node, condition.wall);
+    /// Another node said this of itself, in a call that took so long.
+    pub(super) fn note_condition(&self, node: NodeId, condition: Condition, took: Duration) {
+        self.clock.wall_of(node, condition.wall, took);
         self.leadership.followers.note_low(node, condition.is_low);
     }
 
