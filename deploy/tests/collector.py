@@ -41,7 +41,9 @@ def collect(stack: ExitStack, folder: Path, protocol: str) -> None:
         workflow = post(port, "workflows", {"name": "order", "tasks": tasks, "metadata": metadata})["id"]
         job = post(port, "queues/steps/lease", {"worker_id": "ann", "wait_ms": 20_000})["jobs"][0]
         post(port, "jobs/ack", {"acks": [{"id": job["id"], "lease_token": job["lease_token"]}]})
-        expected = ["Body: Str(starting)", "Name: api_request_duration_seconds", ": workflow-execution", ": ack steps"]
+        expected = ["Body: Str(starting)", "Name: api_request_duration_seconds", ": workflow-execution"]
+        # If the leader changes meanwhile, two nodes send these, in any order.
+        expected += [f": {span} steps" for span in ("enqueue", "wait", "process", "ack")]
         programs.until(str(expected), lambda: all(text in log.read_text(encoding="utf-8") for text in expected))
     printed = log.read_text(encoding="utf-8")
     found = re.findall(r"Trace ID +: (\w+)\n +Parent ID +: (\w+)\n +ID +: (\w+)\n +Name +: (.+)", printed)
