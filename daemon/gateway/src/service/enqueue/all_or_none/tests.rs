@@ -84,7 +84,7 @@ fn a_repetition_that_met_a_withdrawal_takes_its_jobs_out_and_keeps_later_ones_ou
 }
 
 #[test]
-fn a_repetition_that_is_split_in_another_way_is_told_so_and_withdraws_nothing() {
+fn a_repetition_that_meets_a_portion_of_another_size_is_told_so_and_withdraws_nothing() {
     let Verdict::Settled(Outcome::All(mut first)) = Partitions::default().repeat() else { panic!("it is not taken") };
     let kept = Reply::Enqueued(vec![first.remove(0).1]);
     let replies = vec![(2, vec![2], Err(Refusal::new(Code::QueueFull, "full"))), (0, vec![0, 1], Ok(kept))];
