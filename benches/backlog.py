@@ -9,9 +9,12 @@ import os
 import statistics
 import subprocess
 import tempfile
+import threading
 import time
 import urllib.request
-from contextlib import ExitStack
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -70,6 +73,11 @@ class Cluster:
         pids = ",".join(str(node.pid) for node in self.nodes.values())
         return dict(json.loads(self.bravo("bench", "--output", "json", "--batch", 64, "--daemon-pids", pids, *options)))
 
+    def work_off(self) -> float:
+        """Jobs a second that workers take from the backlog."""
+        report = self.bench("--mode", "mixed", "--queue", QUEUE, "--rate", 64, "--seconds", 10)
+        return float(report["finished_per_second"])
+
     def memory_mib(self) -> int:
         """The most that any node has had since it began."""
         lines = "".join(Path(f"/proc/{node.pid}/status").read_text() for node in self.nodes.values()).splitlines()
@@ -89,6 +97,26 @@ class Cluster:
                 return time.monotonic() - began
             except OSError:
                 time.sleep(0.05)
+
+
+@contextmanager
+def backups(cluster: Cluster) -> Iterator[None]:
+    """Meanwhile each node takes one backup after the other, so that the leader is among them."""
+    over = threading.Event()
+
+    def take(url: str) -> None:
+        while not over.wait(0.1):
+            with urllib.request.urlopen(f"{url}/api/v1/backup", timeout=60) as backup:
+                while not over.is_set() and backup.read(1 << 18):
+                    pass
+
+    with ThreadPoolExecutor() as threads:
+        taking = threads.map(take, cluster.urls.values())
+        try:
+            yield
+        finally:
+            over.set()
+        list(taking)
 
 
 def compare(title: str, few: Cluster, full: Cluster, rounds: int, rate: str, *options: object) -> None:
@@ -125,8 +153,9 @@ def main() -> None:
             compare("enqueues", few, full, args.rounds, "enqueued_per_second", "--mode", "enqueue", "--queue", QUEUE)
         print(f"memory {full.memory_mib()} MiB")
         print("a killed node is ready after", ", ".join(f"{full.restart_s(id):.1f} s" for id in full.urls))
-        drained = full.bench("--mode", "mixed", "--queue", QUEUE, "--rate", 64, "--seconds", 10)["finished_per_second"]
-        print(f"the backlog is worked off at {drained:.0f} jobs/s; memory {full.memory_mib()} MiB")
+        print(f"the backlog is worked off at {full.work_off():.0f} jobs/s; memory {full.memory_mib()} MiB")
+        with backups(full):
+            print(f"while each node takes backups, at {full.work_off():.0f} jobs/s; memory {full.memory_mib()} MiB")
 
 
 if __name__ == "__main__":

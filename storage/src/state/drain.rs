@@ -15,6 +15,9 @@ impl StateStore {
         let mut moved = 0;
         loop {
             if self.draining.is_none() && !self.reclaim_layer() {
+                if self.frozen.is_empty() {
+                    self.gaps.clear();
+                }
                 return moved;
             }
             while moved < rows {

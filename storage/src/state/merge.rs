@@ -30,6 +30,16 @@ impl Sources<'_> {
         to: Option<&Key>,
         visit: &mut dyn FnMut(&Key, &Value) -> bool,
     ) -> Result<(), EngineError> {
+        self.slots(from, to, |key, value| value.is_none_or(|value| visit(key, value)))
+    }
+
+    /// The same with tombstones, which have no value.
+    pub(super) fn slots(
+        &self,
+        from: &Key,
+        to: Option<&Key>,
+        mut visit: impl FnMut(&Key, Option<&Value>) -> bool,
+    ) -> Result<(), EngineError> {
         let mut layers: Vec<_> = self.layers.iter().map(|layer| layer.range(from, to).peekable()).collect();
         let mut pages = PageRows::new(self, from, to)?;
         loop {
@@ -43,9 +53,8 @@ impl Sources<'_> {
                 }
             }
             let more = match newest {
-                Some(Some(value)) => visit(&key, value),
-                Some(None) => true,
-                None => visit(&key, &pages.value()?),
+                Some(slot) => visit(&key, slot.as_ref()),
+                None => visit(&key, Some(&pages.value()?)),
             };
             if !more {
                 return Ok(());

@@ -19,6 +19,7 @@ mod engine;
 mod engine_memory;
 mod engine_sled;
 mod frozen;
+mod gaps;
 mod layer;
 mod load;
 mod maintain;

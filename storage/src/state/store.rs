@@ -9,6 +9,7 @@ use bravo_model::{Key, Read, Txn, Value};
 use super::changes::Changes;
 use super::engine::{Engine, EngineError};
 use super::frozen::Frozen;
+use super::gaps::{Gaps, VisitSlots};
 use super::layer::{Layer, Slot};
 use super::merge::Sources;
 use super::options::StateOptions;
@@ -32,6 +33,8 @@ pub struct StateStore {
     pub(super) draining: Option<Layer>,
     /// Layers below `active` that a [`Frozen`] holds or held, newest last.
     pub(super) frozen: Vec<Arc<Layer>>,
+    /// Where scans found nothing but tombstones.
+    pub(super) gaps: Gaps,
     /// What was spilled. Only changed in place while no [`Frozen`] shares it.
     pub(super) pages: Arc<PageIndex>,
     /// Pages without live rows, still to be deleted from the engine.
@@ -66,6 +69,7 @@ impl StateStore {
             active: Layer::default(),
             draining: None,
             frozen: Vec::new(),
+            gaps: Gaps::default(),
             pages: Arc::default(),
             dead: Vec::new(),
             sparse: VecDeque::new(),
@@ -220,7 +224,10 @@ impl Read for StateStore {
             }
             return;
         }
-        if let Err(error) = self.sources().scan(from, Some(to), visit) {
+        let sources = self.sources();
+        let pass =
+            |from: &Key, visit: VisitSlots<'_>| if from < to { sources.slots(from, Some(to), visit) } else { Ok(()) };
+        if let Err(error) = self.gaps.scan(from, pass, visit) {
             self.reader.poison(error);
         }
     }
@@ -237,6 +244,7 @@ impl Read for StateStore {
 impl Txn for StateStore {
     fn put(&mut self, key: Key, value: Value) {
         self.changes.note(&key);
+        self.gaps.fill(&key);
         if let Some(draining) = &mut self.draining {
             draining.remove(&key);
         }

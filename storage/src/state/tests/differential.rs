@@ -167,6 +167,40 @@ fn run(engine: Arc<dyn Engine>, seed: u64, steps: u64, memory_bytes_max: u64) {
     assert_eq!(pair.store.bytes(), 0);
 }
 
+#[test]
+fn scans_find_each_row_among_long_stretches_that_were_removed_under_views() {
+    let key = |n: u16| Key::new(&[&[2], &n.to_be_bytes()[..]].concat());
+    for seed in 0..20 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut store = StateStore::new(Arc::new(MemoryEngine::new()), options(100_000));
+        let mut plain: Plain = (0..2_000).map(|n| (key(n), Value::new())).collect();
+        store.fill(plain.clone().into_iter().map(Ok::<_, EngineError>)).unwrap();
+        let mut views = vec![store.freeze()];
+        for step in 0..2_000 {
+            let from = rng.random_range(0..2_000);
+            let to = from + rng.random_range(0..400);
+            match rng.random_range(0..300) {
+                0..100 => {
+                    store.put(key(from), Value::new());
+                    plain.insert(key(from), Value::new());
+                }
+                100..120 => (from..to).map(key).for_each(|key| {
+                    store.delete(&key);
+                    plain.remove(&key);
+                }),
+                120 => views.push(store.freeze()),
+                121 => drop(views.pop()),
+                122..140 => drop(store.maintain()),
+                _ => {
+                    let (from, to, max) = (key(from), key(to), rng.random_range(1..10));
+                    assert_eq!(scanned(&store, &from, &to, max), scanned(&plain, &from, &to, max), "{seed}: {step}");
+                }
+            }
+        }
+        store.health().unwrap();
+    }
+}
+
 impl StateStore {
     /// Without views there is one layer without tombstones, and no key is both in memory and in a page.
     fn assert_settled(&self) {
