@@ -31,11 +31,15 @@ impl FromStr for JobId {
     fn from_str(text: &str) -> Result<Self, Refusal> {
         let parse = || {
             let (partition, seq) = text.strip_prefix('j')?.split_once('-')?;
-            let id = Self { partition: partition.parse().ok()?, seq: seq.parse().ok()? };
-            (id.to_string() == text).then_some(id)
+            Some(Self { partition: plain_number(partition)?, seq: plain_number(seq)? })
         };
         parse().ok_or_else(|| Refusal::new(Code::NotFound, format!("no job has the id {:?}", clip(text))))
     }
+}
+
+/// A number without a sign or leading zeros, so that each id has one spelling.
+fn plain_number<T: FromStr>(text: &str) -> Option<T> {
+    text.parse().ok().filter(|_| text == "0" || !text.starts_with(['+', '0']))
 }
 
 /// A queue, project or worker name: 1 to [`limits::NAME_BYTES_MAX`] bytes of letters, digits and
@@ -96,7 +100,7 @@ impl TryFrom<String> for Name {
 
 impl From<Name> for String {
     fn from(name: Name) -> Self {
-        name.0.to_string()
+        name.as_str().to_owned()
     }
 }
 
@@ -127,4 +131,19 @@ impl<'de> Deserialize<'de> for Name {
 
 pub(crate) fn clip(text: &str) -> &str {
     text.char_indices().nth(64).map_or(text, |(end, _)| &text[..end])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_has_one_spelling() {
+        for id in [JobId { partition: 0, seq: 10 }, JobId { partition: u16::MAX, seq: u64::MAX }] {
+            assert_eq!(id.to_string().parse().ok(), Some(id));
+        }
+        for text in ["j00-1", "j1-01", "j+1-1", "j1-+1", "j1--0", "j1-", "j-1", "j65536-1", "j1-1 ", "1-1"] {
+            assert!(text.parse::<JobId>().is_err(), "{text}");
+        }
+    }
 }
