@@ -16,6 +16,8 @@ use rustix::{
     io::{Errno, retry_on_intr},
 };
 
+use super::reserved::Reserved;
+
 /// One directory for the log's files.
 pub trait Disk: Send + Sync + 'static {
     /// Names of all files.
@@ -92,7 +94,7 @@ impl Disk for DirDisk {
             // Give back what was reserved before the disk was full; the error is what counts.
             let _ = file.set_len(0);
         }
-        reserved.map(|()| Arc::new(file) as Arc<dyn DiskFile>)
+        reserved.map(|()| Arc::new(Reserved::new(file, bytes)) as Arc<dyn DiskFile>)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {

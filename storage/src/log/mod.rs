@@ -27,6 +27,7 @@ mod index;
 mod queue;
 mod record;
 mod recovery;
+mod reserved;
 mod roll;
 mod scrub;
 mod segment;
