@@ -73,16 +73,21 @@ impl SnapshotFile {
     /// is. Blocks.
     pub fn publish(self) -> Result<Self, SnapshotError> {
         let Some(temp) = &self.unnamed else { return Ok(self) };
-        Self::of_source(temp.publish(self.name(), &self.leans_on())?, &[])
+        Self::of_source(temp.publish(self.name(), &self.leans_on())?)
     }
 
     /// Opens a file, and reads what is around its rows.
     pub(super) fn open_unverified(path: &Path, name: SnapshotName) -> Result<Self, SnapshotError> {
-        Self::of_source(Source::open(path, name)?, &[])
+        Self::of_source(Source::open(path, name)?)
     }
 
-    /// Reads what is around the rows. Files that it leans on and that are not `known` must lie beside it.
-    pub(super) fn of_source(own: Arc<Source>, known: &[Arc<Source>]) -> Result<Self, SnapshotError> {
+    /// One that was just written with these pieces.
+    pub(super) fn of_pieces(own: Arc<Source>, meta: Arc<[u8]>, pieces: Arc<[Piece]>) -> Self {
+        Self { own, meta, pieces, unnamed: None }
+    }
+
+    /// Reads what is around the rows. Files that it leans on must lie beside it.
+    pub(super) fn of_source(own: Arc<Source>) -> Result<Self, SnapshotError> {
         let path = &own.path;
         let header = format::read_header(&mut BufReader::new(own.extent(0, own.bytes)), path)?;
         if own.bytes < (header.bytes.len() + TRAILER_BYTES) as u64 {
@@ -93,9 +98,9 @@ impl SnapshotFile {
         let pieces = if header.version == format::VERSION_WHOLE {
             vec![whole(&own, &header, trailer)?]
         } else {
-            pieces(&own, &header, trailer, known)?
+            pieces(&own, &header, trailer)?
         };
-        Ok(Self { own, meta: header.meta.into(), pieces: pieces.into(), unnamed: None })
+        Ok(Self::of_pieces(own, header.meta.into(), pieces.into()))
     }
 
     /// Reads all pieces and compares their hashes.
@@ -138,13 +143,17 @@ impl SnapshotFile {
     pub fn whole(&self) -> Result<impl Read + Send + use<>, SnapshotError> {
         let header = format::header(&self.meta);
         let mut at = header.len() as u64;
-        let mut records: Vec<Record<'_>> = self.pieces.iter().map(Piece::record).collect();
-        for record in &mut records {
-            (record.file, record.offset) = (None, at);
-            at += record.bytes;
-        }
-        let index = format::index(&records, &self.own.path)?;
-        let end = format::ending(&header, &index, at);
+        let index_at = at + self.row_bytes();
+        let records = self.pieces.iter().map(|piece| {
+            let offset = at;
+            at += piece.body.bytes;
+            Record { file: None, offset, ..piece.record() }
+        });
+        let mut end = Vec::new();
+        format::write_ending(&header, records, index_at, self.path(), |bytes| {
+            end.extend_from_slice(bytes);
+            Ok(())
+        })?;
         let bodies = self.pieces.iter().map(|piece| piece.body.clone()).collect();
         Ok(Cursor::new(header).chain(Bodies(bodies)).chain(Cursor::new(end)))
     }
@@ -191,7 +200,8 @@ impl SnapshotFile {
 
     /// The snapshots in whose files its rows lie.
     pub(super) fn leans_on(&self) -> BTreeSet<SnapshotName> {
-        self.pieces.iter().map(|piece| piece.body.source.name).collect()
+        let runs = self.pieces.chunk_by(|one, next| Arc::ptr_eq(&one.body.source, &next.body.source));
+        runs.map(|run| run[0].body.source.name).collect()
     }
 }
 
@@ -239,12 +249,7 @@ fn whole(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Piece, 
     Ok(Piece { first: Key::LOWEST, rows: trailer.index, body, hash: *alone.finalize().as_bytes() })
 }
 
-fn pieces(
-    own: &Arc<Source>,
-    header: &Header,
-    trailer: Trailer,
-    known: &[Arc<Source>],
-) -> Result<Vec<Piece>, SnapshotError> {
+fn pieces(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Vec<Piece>, SnapshotError> {
     let damaged = |reason: &str| SnapshotError::damaged(&own.path, reason);
     if trailer.index < header.bytes.len() as u64 || trailer.index > trailer.bytes {
         return Err(damaged("its index lies outside of it"));
@@ -255,7 +260,7 @@ fn pieces(
         return Err(damaged("checksum mismatch"));
     }
     let records = format::read_index(&end[..(trailer.bytes - trailer.index) as usize], &own.path)?;
-    let mut sources = known.iter().map(|source| (source.name, source.clone())).collect();
+    let mut sources = BTreeMap::new();
     let mut pieces = Vec::with_capacity(records.len());
     for record in records {
         let source = match record.file {

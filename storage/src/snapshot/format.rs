@@ -16,6 +16,8 @@ const MAGIC: &[u8; 8] = b"BRAVOSNP";
 const END_MAGIC: &[u8; 8] = b"BRAVOEND";
 /// More than any log id and membership take; a length beyond it is damage.
 const META_BYTES_MAX: usize = 16 << 20;
+/// The index of a large state is not held whole.
+const INDEX_PART_BYTES: usize = 64 << 10;
 const HASH_BYTES: usize = 32;
 pub(super) const TRAILER_BYTES: usize = 24 + HASH_BYTES;
 
@@ -105,24 +107,36 @@ impl Trailer {
     }
 }
 
-/// The end of a snapshot: the index that begins at `at`, and a trailer whose hash covers header, index and itself. Pieces
-/// have hashes of their own.
-pub(super) fn ending(header: &[u8], index: &[u8], at: u64) -> Vec<u8> {
-    let mut end = index.to_vec();
-    end.extend_from_slice(&Trailer::hashed_part(at, at + index.len() as u64));
-    let hash = ending_hash(header, &end);
-    end.extend_from_slice(&hash);
-    end
+/// Hands `put` the end of a snapshot, part by part: the index of these pieces, which come in key order, from byte `at` on; and a
+/// trailer whose hash covers header, index and itself. Pieces have hashes of their own.
+pub(super) fn write_ending<'a>(
+    header: &[u8],
+    records: impl ExactSizeIterator<Item = Record<'a>>,
+    at: u64,
+    path: &Path,
+    mut put: impl FnMut(&[u8]) -> Result<(), SnapshotError>,
+) -> Result<(), SnapshotError> {
+    let failed = |error| SnapshotError::io("describe", path)(io::Error::other(error));
+    let (mut hasher, mut end) = (blake3::Hasher::new(), at);
+    hasher.update(header);
+    let mut part = postcard::to_stdvec(&records.len()).map_err(failed)?;
+    for record in records {
+        postcard::to_io(&record, &mut part).map_err(failed)?;
+        if part.len() >= INDEX_PART_BYTES {
+            hasher.update(&part);
+            put(&part)?;
+            end += part.len() as u64;
+            part.clear();
+        }
+    }
+    part.extend(Trailer::hashed_part(at, end + part.len() as u64));
+    part.extend(hasher.update(&part).finalize().as_bytes());
+    put(&part)
 }
 
 /// The hash over a header, and over index and trailer without the hash.
 pub(super) fn ending_hash(header: &[u8], end: &[u8]) -> [u8; HASH_BYTES] {
     *blake3::Hasher::new().update(header).update(end).finalize().as_bytes()
-}
-
-/// An index of these pieces, which come in key order.
-pub(super) fn index(records: &[Record<'_>], path: &Path) -> Result<Vec<u8>, SnapshotError> {
-    postcard::to_stdvec(records).map_err(|error| SnapshotError::io("describe", path)(io::Error::other(error)))
 }
 
 /// Reads an index.
@@ -141,4 +155,35 @@ fn u32_at(bytes: &[u8], at: usize) -> u32 {
 
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
     bytes[at..at + 8].iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_index_in_several_parts_is_one_list_under_one_hash() {
+        let records = || {
+            (0..5_000_u32).map(|n| Record {
+                file: None,
+                offset: n.into(),
+                bytes: 1,
+                rows: 2,
+                first: b"key",
+                hash: [3; 32],
+            })
+        };
+        let (path, mut parts) = (Path::new("file"), Vec::new());
+        let put = |part: &[u8]| {
+            parts.push(part.to_vec());
+            Ok(())
+        };
+        write_ending(b"header", records(), 100, path, put).unwrap();
+        assert!(parts.len() > 2);
+        let end = parts.concat();
+        let (index, trailer) = end.split_at(end.len() - TRAILER_BYTES);
+        assert_eq!(index, postcard::to_stdvec(&Vec::from_iter(records())).unwrap());
+        let trailer = Trailer::parse(trailer, 100 + end.len() as u64, path).unwrap();
+        assert_eq!((trailer.index, trailer.hash), (100, ending_hash(b"header", &end[..end.len() - HASH_BYTES])));
+    }
 }

@@ -46,7 +46,7 @@ impl Saved for SnapshotFile {
     }
 
     fn files(&self) -> BTreeSet<u64> {
-        self.pieces.iter().map(SavedPiece::file).collect()
+        self.leans_on().iter().map(|name| name.index).collect()
     }
 }
 

@@ -89,8 +89,9 @@ impl SnapshotWriter {
             // Nothing was applied since, and a file cannot lean on the one whose name it takes.
             return Ok(Unfinished(Stage::Same(base.file.clone())));
         }
-        let mut draft = Draft::new(Temp::create(dir, group, name)?, room, format::header(meta))?;
+        let mut draft = Draft::new(Temp::create(dir, group, name)?, room, meta)?;
         let old = base.map_or(&[][..], |base| &base.file.pieces);
+        draft.pieces.reserve(old.len() + old.len() / 8);
         let start = |index: usize| if index == 0 { Key::LOWEST } else { old[index].first };
         // Where rows begin that are still to be written.
         let mut from = old.is_empty().then_some(Key::LOWEST);
@@ -136,16 +137,19 @@ impl Unfinished {
             Stage::Draft(name, draft) => (name, draft),
         };
         draft.take_over_small_files()?;
-        draft.write_index()?;
+        let (pieces, path) = (std::mem::take(&mut draft.pieces), draft.temp.path.clone());
+        let (header, records) = (format::header(&draft.meta), pieces.iter().map(Placed::record));
+        format::write_ending(&header, records, draft.bytes, &path, |bytes| draft.put(bytes))?;
         let own = draft.temp.publish(name, &draft.leaned.keys().copied().collect())?;
-        SnapshotFile::of_source(own, &draft.sources())
+        let pieces = pieces.into_iter().map(|placed| placed.into_piece(&own)).collect();
+        Ok(SnapshotFile::of_pieces(own, draft.meta, pieces))
     }
 }
 
 /// A snapshot under way.
 struct Draft {
     temp: Temp,
-    header: Vec<u8>,
+    meta: Arc<[u8]>,
     /// Bytes written so far.
     bytes: u64,
     /// How many there may be.
@@ -170,12 +174,11 @@ struct Leaned {
 }
 
 impl Draft {
-    fn new(temp: Temp, room: u64, header: Vec<u8>) -> Result<Self, SnapshotError> {
+    fn new(temp: Temp, room: u64, meta: &[u8]) -> Result<Self, SnapshotError> {
         let encoder = zstd::bulk::Compressor::new(ZSTD_LEVEL).map_err(SnapshotError::io("write", &temp.path))?;
         let mut draft =
-            Self { temp, header: Vec::new(), bytes: 0, room, pieces: Vec::new(), leaned: BTreeMap::new(), encoder };
-        draft.put(&header)?;
-        draft.header = header;
+            Self { temp, meta: meta.into(), bytes: 0, room, pieces: Vec::new(), leaned: BTreeMap::new(), encoder };
+        draft.put(&format::header(meta))?;
         Ok(draft)
     }
 
@@ -258,17 +261,6 @@ impl Draft {
         Ok(())
     }
 
-    fn sources(&self) -> Vec<Arc<Source>> {
-        self.leaned.values().map(|file| file.source.clone()).collect()
-    }
-
-    /// Writes the index and what ends the file.
-    fn write_index(&mut self) -> Result<(), SnapshotError> {
-        let records: Vec<Record<'_>> = self.pieces.iter().map(Placed::record).collect();
-        let end = format::ending(&self.header, &format::index(&records, &self.temp.path)?, self.bytes);
-        self.put(&end)
-    }
-
     fn put(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         if self.bytes + bytes.len() as u64 > self.room {
             return Err(SnapshotError::io("write", &self.temp.path)(ErrorKind::StorageFull.into()));
@@ -280,6 +272,15 @@ impl Draft {
 }
 
 impl Placed {
+    fn into_piece(self, own: &Arc<Source>) -> Piece {
+        match self {
+            Self::Here { first, rows, offset, bytes, hash } => {
+                Piece { first, rows, body: own.extent(offset, bytes), hash }
+            }
+            Self::There(piece) => piece,
+        }
+    }
+
     fn record(&self) -> Record<'_> {
         match self {
             Self::Here { first, rows, offset, bytes, hash } => {

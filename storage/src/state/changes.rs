@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use bravo_model::Key;
 
+use super::hint::Hint;
+
 /// A moment in the life of one store, later than those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment(u64);
@@ -15,13 +17,21 @@ pub(super) struct Changes {
     starts: Arc<[Key]>,
     changed: Vec<Moment>,
     now: Moment,
-    /// The part that was written to last, by the first byte of the key: where most writes go again.
-    recent: [u32; 256],
+    /// The two parts that were written to last, by the first byte of the key: a command moves rows from one to the other.
+    recent: [[u32; 2]; 256],
+    /// Where the last range ended that was asked for. A snapshot asks for one after the other.
+    asked: Hint,
 }
 
 impl Default for Changes {
     fn default() -> Self {
-        Self { starts: [Key::LOWEST].into(), changed: vec![Moment(0)], now: Moment(0), recent: [0; 256] }
+        Self {
+            starts: [Key::LOWEST].into(),
+            changed: vec![Moment(0)],
+            now: Moment(0),
+            recent: [[0; 2]; 256],
+            asked: Hint::default(),
+        }
     }
 }
 
@@ -29,12 +39,11 @@ impl Changes {
     /// The row at `key` is written or removed.
     pub(super) fn note(&mut self, key: &Key) {
         let tag = usize::from(key.tag());
-        let mut part = self.recent[tag] as usize;
-        if *key < self.starts[part] || self.starts.get(part + 1).is_some_and(|next| key >= next) {
-            part = self.part(key);
-            self.recent[tag] = part as u32;
+        let [latest, earlier] = self.recent[tag];
+        if !self.covers(latest as usize, key) {
+            self.recent[tag] = [self.part(key, earlier as usize) as u32, latest];
         }
-        self.changed[part] = self.now;
+        self.changed[self.recent[tag][0] as usize] = self.now;
     }
 
     /// Nothing is as it was.
@@ -68,18 +77,26 @@ impl Changes {
             if is_changed(from, to) { self.now } else { then.latest(from, to) }
         };
         let changed = (0..starts.len()).map(part).collect();
-        *self = Self { starts, changed, now: self.now, recent: [0; 256] };
+        *self = Self { starts, changed, now: self.now, ..Self::default() };
     }
 
     /// The last change of any part that has keys of this range.
     pub(super) fn latest(&self, from: &Key, to: Option<&Key>) -> Moment {
-        let end = to.map_or(self.starts.len(), |to| self.starts.partition_point(|start| start < to));
-        let begin = self.part(from);
-        self.changed[begin..end.max(begin + 1)].iter().copied().max().unwrap_or(self.now)
+        let begin = self.part(from, self.asked.get());
+        let end =
+            begin + 1 + self.starts[begin + 1..].iter().take_while(|start| to.is_none_or(|to| *start < to)).count();
+        self.asked.set(end);
+        self.changed[begin..end].iter().copied().max().unwrap_or(self.now)
     }
 
-    fn part(&self, key: &Key) -> usize {
-        self.starts.partition_point(|start| start <= key) - 1
+    fn part(&self, key: &Key, guess: usize) -> usize {
+        if self.covers(guess, key) { guess } else { self.starts.partition_point(|start| start <= key) - 1 }
+    }
+
+    #[inline]
+    fn covers(&self, part: usize, key: &Key) -> bool {
+        self.starts.get(part).is_some_and(|start| start <= key)
+            && self.starts.get(part + 1).is_none_or(|next| key < next)
     }
 }
 

@@ -20,6 +20,7 @@ mod engine_memory;
 mod engine_sled;
 mod frozen;
 mod gaps;
+mod hint;
 mod layer;
 mod load;
 mod maintain;

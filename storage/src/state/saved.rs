@@ -126,7 +126,9 @@ impl StateStore {
         for piece in 0..newest.snapshot.pieces() {
             let first = newest.snapshot.first_key(piece);
             while closed.next_if(|page| **page < first).is_some() {}
-            if let Some(end) = newest.end_of(piece).filter(|_| closed.peek() != Some(&&first)) {
+            if closed.peek() != Some(&&first)
+                && let Some(end) = newest.end_of(piece)
+            {
                 open.push((self.changes.latest(&first, Some(&end)), piece));
             }
         }

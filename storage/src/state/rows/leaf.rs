@@ -2,31 +2,16 @@
 
 use std::cmp::Ordering::{Equal, Greater, Less};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bravo_model::Key;
+
+use crate::state::hint::Hint;
 
 /// A full leaf takes 4 KiB.
 pub(super) const ROWS_MAX: usize = 64;
 
 /// The place of a leaf among all of its table.
 pub(super) type LeafId = usize;
-
-/// A place that is worth trying first. Readers on several threads overwrite it, so it is always checked.
-#[derive(Default)]
-pub(super) struct Hint(AtomicUsize);
-
-impl Hint {
-    #[inline]
-    pub(super) fn get(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    #[inline]
-    pub(super) fn set(&self, place: usize) {
-        self.0.store(place, Ordering::Relaxed);
-    }
-}
 
 pub(super) struct Leaf<V> {
     /// Ascending. Empty only in a table's only leaf.

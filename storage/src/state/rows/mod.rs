@@ -18,7 +18,8 @@ use std::iter::successors;
 
 use bravo_model::Key;
 
-use self::leaf::{Hint, Leaf, LeafId, ROWS_MAX};
+use self::leaf::{Leaf, LeafId, ROWS_MAX};
+use super::hint::Hint;
 
 /// Neighbours with at most so many rows together become one leaf.
 const JOINED_MAX: usize = ROWS_MAX / 4 * 3;
