@@ -40,6 +40,17 @@ fn one_job_with_everything() {
 }
 
 #[test]
+fn each_job_of_a_batch_has_its_own_metadata_and_is_checked() {
+    let batch = |texts: &[&str]| {
+        let jobs: Vec<_> = texts.iter().map(|text| format!(r#"{{"queue":"q","metadata":{text}}}"#)).collect();
+        enqueue(format!(r#"{{"jobs":[{}]}}"#, jobs.join(",")))
+    };
+    let texts = [r#"{"a":1}"#, r#"{"a":1}"#, r#"{"a":1}"#, r#"{"a":2}"#];
+    assert_eq!(batch(&texts).unwrap().into_iter().map(|job| job.metadata).collect::<Vec<_>>(), texts);
+    assert!(refused(batch(&["{}", "{}", "[]"])).1.starts_with("jobs[2].metadata: not a JSON object"));
+}
+
+#[test]
 fn the_least_of_a_job() {
     let jobs = enqueue(r#"{"queue":"q"}"#).unwrap();
     assert_eq!(jobs[0].project.as_str(), "default");

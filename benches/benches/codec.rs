@@ -3,7 +3,7 @@
 use std::hint::black_box;
 
 use bravo_benches::{enqueue, job};
-use bravo_model::{Command, Envelope};
+use bravo_model::{Command, Envelope, rules};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 
 fn benches(c: &mut Criterion) {
@@ -13,6 +13,10 @@ fn benches(c: &mut Criterion) {
     group.bench_function("encode an enqueue of 64", |b| b.iter(|| black_box(envelope.encode())));
     let encoded = enqueue(64);
     group.bench_function("decode an enqueue of 64", |b| b.iter(|| black_box(Envelope::decode(&encoded))));
+    let short = || envelope.encode_short(rules::NEWEST).expect("the jobs are alike");
+    group.bench_function("encode it short", |b| b.iter(|| black_box(short())));
+    let encoded = short();
+    group.bench_function("decode it short", |b| b.iter(|| black_box(Envelope::decode(&encoded))));
     group.finish();
 }
 

@@ -6,9 +6,11 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::alike;
 use crate::command::{Command, NewJob, UNIQUE_WHILE_KEPT};
 use crate::encoding;
 use crate::id::Name;
+use crate::limits;
 use crate::row;
 use crate::rules;
 use crate::schedule::Target;
@@ -42,6 +44,8 @@ pub(crate) const ENVELOPE_VERSION: u8 = 1;
 const ENVELOPE_VERSION_SCOPED: u8 = 2;
 /// Before either of them: what is in the command needs these rules, though its number does not.
 const ENVELOPE_RULES: u8 = 3;
+/// Format of an enqueue of several jobs: scope, key, and the jobs as [`alike`] has them.
+const ENVELOPE_ALIKE: u8 = 4;
 
 impl Command {
     /// The rules that its content needs, beside those of its number.
@@ -95,6 +99,19 @@ impl Envelope {
         }
     }
 
+    /// Encodes in fewer bytes for a group that goes by these rules; none if they have no such form for it.
+    pub fn encode_short(&self, rules: u32) -> Option<Bytes> {
+        let Command::Enqueue(jobs) = &self.command else { return None };
+        let fits = (self.command.needs()..=rules).contains(&rules::ALIKE_JOBS);
+        if !fits || !(2..=limits::ENQUEUE_JOBS_MAX).contains(&jobs.len()) {
+            return None;
+        }
+        // Enough for most, since a buffer that grows copies the payloads again.
+        let mut bytes = Vec::with_capacity(jobs.iter().map(|job| job.payload.bytes.len() + 16).sum::<usize>() + 512);
+        encoding::append(&mut bytes, &(ENVELOPE_ALIKE, &self.scope, &self.idempotency)).ok()?;
+        alike::append(&mut bytes, jobs).ok().map(|()| bytes.into())
+    }
+
     /// Decodes from the log; none if this build does not know all of it.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         match split_needs(bytes).1.split_first()? {
@@ -105,6 +122,10 @@ impl Envelope {
             (&ENVELOPE_VERSION_SCOPED, rest) => {
                 let (scope, (idempotency, command)) = row::decode(rest)?;
                 Some(Self { scope: Some(scope), idempotency, command })
+            }
+            (&ENVELOPE_ALIKE, rest) => {
+                let ((scope, idempotency), jobs) = postcard::take_from_bytes(rest).ok()?;
+                Some(Self { scope, idempotency, command: Command::Enqueue(alike::decode(jobs)?) })
             }
             _ => None,
         }
@@ -117,6 +138,7 @@ impl Envelope {
         let (_, number) = match bytes.split_first()? {
             (&ENVELOPE_VERSION, rest) => postcard::take_from_bytes::<Head>(rest).ok()?.0,
             (&ENVELOPE_VERSION_SCOPED, rest) => postcard::take_from_bytes::<(&str, Head)>(rest).ok()?.0.1,
+            (&ENVELOPE_ALIKE, _) => return Some(rules::ALIKE_JOBS.max(needs)),
             _ => return None,
         };
         rules::of_command(number).map(|rules| rules.max(needs))
@@ -135,7 +157,7 @@ fn split_needs(bytes: &[u8]) -> (u32, &[u8]) {
 mod tests {
     use super::*;
     use crate::command::AddTasks;
-    use crate::testing::{name, task};
+    use crate::testing::{name, new_job, task};
     use crate::webhook::{PutWebhook, Secret};
     use crate::workflow::expression;
 
@@ -145,6 +167,20 @@ mod tests {
             let envelope = Envelope { scope, ..Envelope::plain(Command::Cancel(7)) };
             assert_eq!(Envelope::decode(&envelope.encode()), Some(envelope));
         }
+    }
+
+    #[test]
+    fn the_short_form_of_an_enqueue_is_for_rules_that_know_it() {
+        let idempotency = Some(Idempotency { key: [9; 16], body: [8; 16], kept_ms: 7 });
+        for (scope, idempotency) in [(None, None), (Some(name("p")), idempotency)] {
+            let envelope = Envelope { scope, idempotency, command: Command::Enqueue(vec![new_job(); 3]) };
+            assert_eq!(envelope.encode_short(rules::ALIKE_JOBS - 1), None);
+            let bytes = envelope.encode_short(rules::NEWEST).unwrap();
+            assert_eq!(Envelope::rules_of(&bytes), Some(rules::ALIKE_JOBS));
+            assert_eq!(Envelope::decode(&bytes), Some(envelope));
+        }
+        let too_many = Command::Enqueue(vec![new_job(); limits::ENQUEUE_JOBS_MAX + 1]);
+        assert_eq!(Envelope::plain(too_many).encode_short(rules::NEWEST), None, "no replica would read it");
     }
 
     #[test]
@@ -161,7 +197,7 @@ mod tests {
             }
         }
         assert_eq!(Envelope::rules_of(&[]), None);
-        assert_eq!(Envelope::rules_of(&[4, 0, 0]), None);
+        assert_eq!(Envelope::rules_of(&[5, 0, 0]), None);
     }
 
     #[test]

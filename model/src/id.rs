@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use smol_str::SmolStr;
+use smol_str::{SmolStr, SmolStrBuilder};
 
 use crate::code::{Code, Refusal};
 use crate::limits;
@@ -21,7 +21,10 @@ pub struct JobId {
 
 impl fmt::Display for JobId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "j{}-{}", self.partition, self.seq)
+        // In one piece, so that a string that takes it need not grow.
+        let (mut partition, mut seq, mut text) = (itoa::Buffer::new(), itoa::Buffer::new(), SmolStrBuilder::new());
+        ["j", partition.format(self.partition), "-", seq.format(self.seq)].iter().for_each(|part| text.push_str(part));
+        f.write_str(&text.finish())
     }
 }
 

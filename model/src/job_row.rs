@@ -1,72 +1,266 @@
-//! Reads a job's record without a copy of its metadata, for commands: each replica reads it at the lease and at the ack.
+//! A job's record as commands read and write it: each replica does so at the enqueue, the lease and the ack.
+//!
+//! The bytes are postcard's, which debug builds check at each call. Here the usual fields are inlined, and names and metadata
+//! are shared with the job before if they are the same.
 
-use postcard::de_flavors::Slice;
-use serde::Deserialize;
+use std::collections::BTreeMap;
 
-use crate::job::Job;
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::encoding;
+use crate::id::Name;
+use crate::job::{Job, JobState, Keeping, Place};
 use crate::txn::Value;
 
-type Fields<'a> = postcard::Deserializer<'a, Slice<'a>>;
-
-/// The same job as [`crate::row::decode`] gives. Its metadata keeps the row in memory, so it is not for who keeps many.
-pub(crate) fn decode(row: &Value) -> Option<Job> {
-    let mut fields = Fields::from_bytes(row);
-    let from = &mut fields;
-    // In the order in which `Job` declares them.
-    let job = Job {
-        seq: next(from)?,
-        queue: next(from)?,
-        project: next(from)?,
-        state: next(from)?,
-        priority: next(from)?,
-        attempt: next(from)?,
-        max_attempts: next(from)?,
-        enqueued_at: next(from)?,
-        run_at: next(from)?,
-        deadline: next(from)?,
-        started_at: next(from)?,
-        finished_at: next(from)?,
-        lease_token: next(from)?,
-        lease_expires_at: next(from)?,
-        lease_ms: next(from)?,
-        worker: next(from)?,
-        cancel_requested: next(from)?,
-        acked_token: next(from)?,
-        progress: next(from)?,
-        error: next(from)?,
-        metadata: row.slice_ref(next(from)?),
-        workflow: next(from)?,
-        order_key: next(from)?,
-        concurrency_key: next(from)?,
-        fairness_key: next(from)?,
-        unique_key: next(from)?,
-        requirements: next(from)?,
-        sticky_key: next(from)?,
-        ready_seq: next(from)?,
-        keeping: next(from)?,
-    };
-    debug_assert!(crate::row::decode::<Job>(row).is_none_or(|derived| derived == job));
-    fields.finalize().ok()?.is_empty().then_some(job)
+/// What was read last.
+#[derive(Default)]
+pub(crate) struct Recent {
+    /// Room for a job's queue, project, worker and workflow.
+    names: [Option<Name>; 4],
+    bytes: Bytes,
 }
 
+/// The same job as [`crate::row::decode`] gives. Its metadata keeps a row in memory, so it is not for who keeps many.
 #[inline]
-fn next<'a, T: Deserialize<'a>>(from: &mut Fields<'a>) -> Option<T> {
-    T::deserialize(from).ok()
+pub(crate) fn decode(row: &Value, recent: &mut Recent) -> Option<Job> {
+    let mut from = Reader { row, rest: row, recent, names: 0 };
+    let job = Job::read(&mut from);
+    debug_assert!(crate::row::decode::<Job>(row).is_none_or(|derived| Some(derived) == job));
+    if from.rest.is_empty() { job } else { None }
 }
+
+/// The row of a job, by way of a buffer.
+pub(crate) fn encode(job: &Job, scratch: &mut Vec<u8>) -> Value {
+    scratch.clear();
+    job.write(scratch);
+    debug_assert_eq!(postcard::to_stdvec(job).ok().as_ref(), Some(&*scratch));
+    Value::copy_from_slice(scratch)
+}
+
+struct Reader<'a> {
+    row: &'a Value,
+    rest: &'a [u8],
+    recent: &'a mut Recent,
+    /// How many names of this row were read.
+    names: usize,
+}
+
+impl<'a> Reader<'a> {
+    #[inline(never)]
+    fn by_postcard<T: DeserializeOwned>(&mut self) -> Option<T> {
+        let (value, rest) = postcard::take_from_bytes(self.rest).ok()?;
+        self.rest = rest;
+        Some(value)
+    }
+
+    /// The bytes behind a length.
+    #[inline(always)]
+    fn sized(&mut self) -> Option<&'a [u8]> {
+        let length = usize::try_from(u64::read(self)?).ok()?;
+        self.rest.split_off(..length)
+    }
+}
+
+#[inline(always)]
+fn write_sized(bytes: &[u8], to: &mut Vec<u8>) {
+    (bytes.len() as u64).write(to);
+    to.extend_from_slice(bytes);
+}
+
+/// A part of the record. Unless it says otherwise, postcard does the work.
+trait Field: Serialize + DeserializeOwned {
+    #[inline(always)]
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        from.by_postcard()
+    }
+
+    #[inline(always)]
+    fn write(&self, to: &mut Vec<u8>) {
+        // Postcard fails on types without a length alone; no field is one.
+        let _ = encoding::append(to, self);
+    }
+}
+
+impl Field for String {}
+impl Field for JobState {}
+impl Field for Place {}
+
+impl Field for BTreeMap<String, String> {
+    #[inline(always)]
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        if from.rest.first() == Some(&0) { u8::read(from).map(|_| Self::new()) } else { from.by_postcard() }
+    }
+}
+
+impl Field for u8 {
+    #[inline(always)]
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        from.rest.split_off_first().copied()
+    }
+}
+
+impl Field for bool {
+    #[inline(always)]
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        u8::read(from).filter(|byte| *byte <= 1).map(|byte| byte == 1)
+    }
+}
+
+impl Field for u64 {
+    #[inline(always)]
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        let mut number = 0;
+        // Nine bytes cannot overflow.
+        for (place, byte) in from.rest.iter().take(9).enumerate() {
+            number |= Self::from(byte & 0x7f) << (7 * place);
+            if *byte < 0x80 {
+                from.rest = &from.rest[place + 1..];
+                return Some(number);
+            }
+        }
+        from.by_postcard()
+    }
+
+    #[inline(always)]
+    fn write(&self, to: &mut Vec<u8>) {
+        let mut number = *self;
+        while number >= 0x80 {
+            to.push(number as u8 | 0x80);
+            number >>= 7;
+        }
+        to.push(number as u8);
+    }
+}
+
+impl Field for u32 {
+    #[inline(always)]
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        u64::read(from)?.try_into().ok()
+    }
+
+    #[inline(always)]
+    fn write(&self, to: &mut Vec<u8>) {
+        u64::from(*self).write(to);
+    }
+}
+
+impl<T: Field> Field for Option<T> {
+    #[inline(always)]
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        if bool::read(from)? { T::read(from).map(Some) } else { Some(None) }
+    }
+
+    #[inline(always)]
+    fn write(&self, to: &mut Vec<u8>) {
+        to.push(self.is_some().into());
+        if let Some(value) = self {
+            value.write(to);
+        }
+    }
+}
+
+impl Field for Name {
+    #[inline(always)]
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        let text = from.sized()?;
+        let recent = from.recent.names.get_mut(from.names)?;
+        from.names += 1;
+        if recent.as_ref().is_none_or(|name| name.as_str().as_bytes() != text) {
+            *recent = Self::parse("name", str::from_utf8(text).ok()?).ok();
+        }
+        recent.clone()
+    }
+
+    #[inline(always)]
+    fn write(&self, to: &mut Vec<u8>) {
+        write_sized(self.as_str().as_bytes(), to);
+    }
+}
+
+impl Field for Bytes {
+    #[inline(always)]
+    fn read(from: &mut Reader<'_>) -> Option<Self> {
+        let bytes = from.sized()?;
+        if bytes.is_empty() {
+            return Some(Self::new());
+        }
+        if from.recent.bytes != bytes {
+            from.recent.bytes = from.row.slice_ref(bytes);
+        }
+        Some(from.recent.bytes.clone())
+    }
+
+    #[inline(always)]
+    fn write(&self, to: &mut Vec<u8>) {
+        write_sized(self, to);
+    }
+}
+
+/// A struct, by all its fields in the order in which it declares them.
+macro_rules! fields {
+    ($of:ty: $($field:ident)*) => {
+        impl Field for $of {
+            #[inline(always)]
+            fn read(from: &mut Reader<'_>) -> Option<Self> {
+                Some(Self { $($field: Field::read(from)?),* })
+            }
+
+            #[inline(always)]
+            fn write(&self, to: &mut Vec<u8>) {
+                $(self.$field.write(to);)*
+            }
+        }
+    };
+}
+
+fields! {
+    Job: seq queue project state priority attempt max_attempts enqueued_at run_at deadline started_at finished_at lease_token
+    lease_expires_at lease_ms worker cancel_requested acked_token progress error metadata workflow order_key concurrency_key
+    fairness_key unique_key requirements sticky_key ready_seq keeping
+}
+fields! { Keeping: queue_number place lane ready_at charged attempts_granted payload_bytes keep_until dead_letter_of }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Name;
+    use crate::testing::name;
 
     #[test]
-    fn metadata_is_a_part_of_the_row_and_only_a_whole_row_is_read() {
-        let job = Job { metadata: r#"{"a":1}"#.into(), ..Job::new(Name::parse("name", "p").unwrap(), 4) };
-        let row = Value::from(postcard::to_stdvec(&job).unwrap());
-        let read = decode(&row).unwrap();
-        assert_eq!(read, job);
-        assert!(row.as_ptr_range().contains(&read.metadata.as_ptr()));
-        assert!((0..row.len()).all(|end| decode(&row.slice(..end)).is_none()));
-        assert_eq!(decode(&[&row[..], &[0]].concat().into()), None);
+    fn metadata_is_shared_and_only_a_whole_row_is_read() {
+        let job = Job { metadata: r#"{"a":1}"#.into(), ..Job::new(name("p"), 4) };
+        let (row, recent) = (encode(&job, &mut Vec::new()), &mut Recent::default());
+        for same in [row.clone(), encode(&job, &mut Vec::new())] {
+            let read = decode(&same, recent).unwrap();
+            assert_eq!(read, job);
+            assert!(row.as_ptr_range().contains(&read.metadata.as_ptr()));
+        }
+        assert!((0..row.len()).all(|end| decode(&row.slice(..end), recent).is_none()));
+        assert_eq!(decode(&[&row[..], &[0]].concat().into(), recent), None);
+    }
+
+    #[test]
+    fn numbers_of_all_lengths_and_names_that_change_are_as_postcard_has_them() {
+        let recent = &mut Recent::default();
+        for number in (0..64).flat_map(|bits| [1 << bits, u64::MAX >> bits]) {
+            let (text, is_odd) = (number.to_string(), number % 2 == 1);
+            let job = Job {
+                seq: number,
+                attempt: number as u32,
+                deadline: Some(number),
+                worker: is_odd.then(|| name("worker")),
+                workflow: Some(name(&text)),
+                progress: Some(text.clone().into()),
+                metadata: text.repeat(20).into(),
+                error: Some(text.clone()),
+                requirements: [(text.clone(), text.clone())].into(),
+                cancel_requested: is_odd,
+                ..Job::new(name(&text), 9)
+            };
+            let row = encode(&job, &mut Vec::new());
+            assert_eq!(row, postcard::to_stdvec(&job).unwrap());
+            assert_eq!(decode(&row, recent), Some(job));
+        }
     }
 }

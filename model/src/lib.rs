@@ -15,6 +15,7 @@
 //! `transition` (the one door through which a job changes). [`view`] is the read side, and
 //! [`invariant`] what is always true.
 
+mod alike;
 mod apply;
 pub mod artifact;
 mod attributes;

@@ -1,6 +1,7 @@
 //! The state while one entry is applied: rows that many commands of an entry touch (the clock,
 //! queues' definitions and counts, lanes) are decoded once and written back once, at the end.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::Serialize;
@@ -93,6 +94,7 @@ pub(crate) struct State<'a> {
     /// Chunks that sweeps of the present entry gave up.
     pub(crate) chunks_swept: usize,
     scratch: Vec<u8>,
+    recent: RefCell<job_row::Recent>,
 }
 
 /// How leases of one worker in one queue ended: so many with success, these jobs' with failure, so many otherwise.
@@ -145,6 +147,7 @@ impl<'a> State<'a> {
             noted: Vec::new(),
             chunks_swept: 0,
             scratch: Vec::with_capacity(1024),
+            recent: RefCell::default(),
         }
     }
 
@@ -209,11 +212,15 @@ impl<'a> State<'a> {
     }
 
     pub(crate) fn put<T: Serialize>(&mut self, key: Key, value: &T) {
-        self.scratch.clear();
-        // Postcard fails on types without a length alone; no row is one.
-        if encoding::append(&mut self.scratch, value).is_ok() {
-            self.txn.put(key, Value::copy_from_slice(&self.scratch));
+        if let Some(value) = self.encode(value) {
+            self.txn.put(key, value);
         }
+    }
+
+    /// Postcard fails on types without a length alone; no row is one.
+    pub(crate) fn encode<T: Serialize>(&mut self, value: &T) -> Option<Value> {
+        self.scratch.clear();
+        encoding::append(&mut self.scratch, value).ok().map(|()| Value::copy_from_slice(&self.scratch))
     }
 
     pub(crate) fn mark(&mut self, key: Key) {
@@ -224,7 +231,11 @@ impl<'a> State<'a> {
         let key = table::by_seq(tag::JOB, seq);
         let value = self.rows().peek(&key)?;
         // The general way reports a row that cannot be read.
-        job_row::decode(&value).or_else(|| row::parse(self.rows(), &key, &value))
+        job_row::decode(&value, &mut self.recent.borrow_mut()).or_else(|| row::parse(self.rows(), &key, &value))
+    }
+
+    pub(crate) fn put_job(&mut self, job: &Job) {
+        self.txn.put(table::by_seq(tag::JOB, job.seq), job_row::encode(job, &mut self.scratch));
     }
 
     /// The number of a queue that is known here.

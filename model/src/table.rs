@@ -35,7 +35,8 @@
 //! | 30 DUE | time 02 #q h16(project, key) | - | as the unique window |
 //! | 30 DUE | time 03 idempotency key | - | as the kept answer |
 //! | 40 UNIQUE | #q h16(project, key) | [`Unique`] | until the job is final, or its window ends |
-//! | 41 KEPT | idempotency key | [`Kept`] | `kept_ms` |
+//! | 41 KEPT | idempotency key | [`Kept`], or the time under which ANSWER has it | `kept_ms` |
+//! | 42 ANSWER | time idempotency key | a long [`Kept`] | as its key, if it came by rules 7 |
 //! | 30 DUE | time 04 wf | - | the workflow's deadline, then its removal |
 //! | 30 DUE | time 05 wf task item | - | a task's timer or timeout, or that it is to begin |
 //! | 30 DUE | time 06 h16(schedule) | - | the schedule's next tick, or a look at what waits |
@@ -216,6 +217,7 @@ pub mod tag {
     pub const DUE: u8 = 0x30;
     pub const UNIQUE: u8 = 0x40;
     pub const KEPT: u8 = 0x41;
+    pub const ANSWER: u8 = 0x42;
     pub const NODE: u8 = 0x50;
     pub const CLUSTER: u8 = 0x51;
     pub const DEFINITION: u8 = 0x52;
@@ -393,6 +395,11 @@ pub fn by_seq(tag: u8, seq: u64) -> Key {
 /// A table whose key is a hash: NUMBER, KEPT, DEFINITION.
 pub fn by_hash(tag: u8, hash: &H16) -> Key {
     key(tag, &[hash])
+}
+
+/// ANSWER.
+pub(crate) fn answer(until: Time, hash: &H16) -> Key {
+    key(tag::ANSWER, &[&until.to_be_bytes(), hash])
 }
 
 /// DUE: what is due at a time.

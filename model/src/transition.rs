@@ -244,10 +244,9 @@ impl State<'_> {
         self.swap(was.due, is.due, None);
         self.swap(was.place, is.place, Some(seq));
         self.swap(was.turn, is.turn, None);
-        let record = table::by_seq(tag::JOB, seq);
         match new {
-            Some(job) => self.put(record, job),
-            None => self.txn.delete(&record),
+            Some(job) => self.put_job(job),
+            None => self.txn.delete(&table::by_seq(tag::JOB, seq)),
         }
         self.count(old, new);
         self.count_flow(old, new);

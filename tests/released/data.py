@@ -83,11 +83,12 @@ class Node:
             time.sleep(0.05)
         sys.exit(f"it does not come to pass that {what}:\n{self.log.read_text(encoding='utf-8')[-3000:]}")
 
-    def call(self, method: str, path: str, body: Any = None) -> Any:
+    def call(self, method: str, path: str, body: Any = None, key: str = "") -> Any:
         """The answer as JSON, or the hash of its bytes where it is none."""
         data = body if isinstance(body, bytes) else None if body is None else json.dumps(body).encode()
         kind = "application/octet-stream" if isinstance(body, bytes) else "application/json"
-        request = urllib.request.Request(self.url + path, data, {"content-type": kind}, method=method)
+        headers = {"content-type": kind} | ({"idempotency-key": key} if key else {})
+        request = urllib.request.Request(self.url + path, data, headers, method=method)
         try:
             with urllib.request.urlopen(request, timeout=30) as answer:
                 text = answer.read()
@@ -178,6 +179,9 @@ def fill(node: Node) -> list[str]:
     node.ack(node.lease("steps")[0], [1, 2])
     job = node.lease("steps")[0]
     node.ack(job, job["payload"])
+    # The log has these in its short form, and their answer is a long one.
+    alike = [{"queue": "still", "payload": f"one of many: {number}", "metadata": {"a": "b"}} for number in range(20)]
+    made.append(node.call("POST", "/api/v1/jobs", {"jobs": alike}, key="many")["jobs"][-1]["id"])
     reads = [f"jobs/{job}" for job in made] + [
         f"workflows/{flow}",
         "keys",

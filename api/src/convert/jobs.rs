@@ -25,7 +25,16 @@ pub(crate) fn many(jobs: Vec<proto::NewJob>, trust: Trust) -> Result<Vec<command
         let detail = format!("jobs: payloads of {bytes} bytes, at most {} are taken", limits::ENQUEUE_BYTES_MAX);
         return Err(Refusal::new(Code::PayloadTooLarge, detail));
     }
-    jobs.into_iter().enumerate().map(|(index, job)| one(job, At::Item("jobs", index), trust)).collect()
+    let mut checked: Vec<command::NewJob> = Vec::with_capacity(jobs.len());
+    for (index, mut job) in jobs.into_iter().enumerate() {
+        // The jobs of one trace have the same metadata, which is checked once.
+        let is_known = !job.metadata.is_empty() && checked.last().is_some_and(|last| last.metadata == job.metadata);
+        let known = is_known.then(|| std::mem::take(&mut job.metadata));
+        let mut job = one(job, At::Item("jobs", index), trust)?;
+        job.metadata = known.unwrap_or(job.metadata);
+        checked.push(job);
+    }
+    Ok(checked)
 }
 
 pub(crate) fn one(job: proto::NewJob, at: At, trust: Trust) -> Result<command::NewJob, Refusal> {

@@ -54,7 +54,7 @@ fn deepest(mut text: &[u8]) -> Result<usize, &'static str> {
 }
 
 fn after_string(mut text: &[u8]) -> Result<&[u8], &'static str> {
-    while let Some(place) = text.iter().position(|byte| matches!(byte, b'"' | b'\\')) {
+    while let Some(place) = memchr::memchr2(b'"', b'\\', text) {
         text = match &text[place..] {
             [b'"', rest @ ..] => return Ok(rest),
             [b'\\', b'u', digits @ ..] => after_unit(digits)?,

@@ -7,7 +7,6 @@
 use crate::command::Idempotency;
 use crate::job::JobState;
 use crate::reply::Reply;
-use crate::row::Kept;
 use crate::state::State;
 use crate::table::{self, tag};
 
@@ -36,7 +35,7 @@ impl State<'_> {
     }
 
     fn kept(&self, idempotency: &Idempotency) -> Option<Reply> {
-        let kept = self.read::<Kept>(&table::by_hash(tag::KEPT, &idempotency.key))?;
+        let kept = crate::idempotency::kept(self.rows(), &idempotency.key)?;
         (kept.until > self.now()).then_some(kept.reply)
     }
 

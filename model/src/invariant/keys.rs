@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Census, differences};
 use crate::footprint::{Hashes, slot_key};
+use crate::idempotency::apart_until;
 use crate::job::{Job, JobState, Place};
 use crate::row::{self, Kept, Lane, Slot, Unique, step};
 use crate::table::{self, due, tag};
@@ -175,11 +176,15 @@ pub(super) fn unique_points_back(census: &Census) -> Vec<String> {
 pub(super) fn kept_answers_are_counted(census: &Census) -> Vec<String> {
     let kept = census.table(tag::KEPT);
     let ends = kept.iter().filter_map(|(key, value)| {
-        Some(table::due(row::decode::<Kept>(value)?.until, due::KEPT, key.as_slice().get(1..)?))
+        let until = apart_until(value).or_else(|| Some(row::decode::<Kept>(value)?.until))?;
+        Some(table::due(until, due::KEPT, key.as_slice().get(1..)?))
     });
     let is_kept = |key: &Key| table::split_due(key).is_some_and(|(_, kind, _)| kind == due::KEPT);
     let found = census.keys(tag::DUE).into_iter().filter(is_kept).collect();
     let mut wrong = differences("DUE of KEPT", &ends.collect(), &found);
+    let apart =
+        kept.iter().filter_map(|(key, value)| Some(table::answer(apart_until(value)?, key.as_slice().last_chunk()?)));
+    wrong.extend(differences("ANSWER", &apart.collect(), &census.keys(tag::ANSWER)));
     if kept.len() as u64 != census.meta.kept {
         wrong.push(format!("{} answers are counted, {} are kept", census.meta.kept, kept.len()));
     }

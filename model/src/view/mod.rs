@@ -67,7 +67,7 @@ use crate::id::Name;
 use crate::job::{FailedAttempt, Job, JobState, Payload};
 use crate::reply::Reply;
 use crate::restore::Restored;
-use crate::row::{self, Failures, Kept, Meta, Unique};
+use crate::row::{self, Failures, Meta, Unique};
 use crate::table::{self, tag};
 use crate::txn::{Key, Read, Value};
 use crate::workflow::Workflow;
@@ -87,8 +87,7 @@ pub fn is_claimed(rows: &impl Read, queue: &Name, project: &Name, key: &str) -> 
 
 /// The answer that is kept under an idempotency key; a refusal if another request came with it.
 pub fn kept(rows: &impl Read, idempotency: &Idempotency) -> Option<Reply> {
-    let kept: Kept = row::read(rows, &table::by_hash(tag::KEPT, &idempotency.key))?;
-    kept.answer(idempotency, now(rows))
+    crate::idempotency::kept(rows, &idempotency.key)?.answer(idempotency, now(rows))
 }
 
 /// The placement rules, if there are any (meta group).

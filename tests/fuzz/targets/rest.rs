@@ -79,6 +79,9 @@ fn is_json(body: &[u8]) {
 
 fn replicated(command: Command) {
     let envelope = Envelope::plain(command);
+    if let Some(short) = envelope.encode_short(bravo_model::rules::NEWEST) {
+        assert_eq!(Envelope::decode(&short).as_ref(), Some(&envelope));
+    }
     assert_eq!(Envelope::decode(&envelope.encode()), Some(envelope));
 }
 

@@ -13,6 +13,7 @@ pub fn tables() -> Vec<SpillTable> {
     vec![
         SpillTable::oldest(tag::PACKED),
         SpillTable::oldest(tag::EVENT),
+        SpillTable::last(tag::ANSWER),
         SpillTable::last(tag::ARTIFACT_VERSION),
         SpillTable::last(tag::CODED),
         SpillTable::oldest(tag::JOURNAL).only(is_journal_of_job_over).when(are_jobs_over),

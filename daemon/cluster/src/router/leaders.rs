@@ -51,11 +51,19 @@ impl Cluster {
         deadline: Instant,
     ) -> Result<Reply, Refusal> {
         let repeat = if envelope.idempotency.is_some() { Repeat::Safe } else { repeat };
-        let (mut command, is_new) = (envelope.encode(), envelope.command.brings_what_is_new());
-        if Bug::RepeatedWithoutKey.is_planted() {
-            command = Envelope { idempotency: None, ..envelope.clone() }.encode();
-        }
-        match self.call_leader(group, Propose { group, command, is_new }, repeat, deadline).await? {
+        let keyless =
+            Bug::RepeatedWithoutKey.is_planted().then(|| Box::new(Envelope { idempotency: None, ..envelope.clone() }));
+        let (envelope, is_new) = (keyless.as_deref().unwrap_or(envelope), envelope.command.brings_what_is_new());
+        let mut short = self.group(group).and_then(|here| envelope.encode_short(here.replica.rules()));
+        let reply = loop {
+            let (is_short, command) = (short.is_some(), short.take().unwrap_or_else(|| envelope.encode()));
+            match self.call_leader(group, Propose { group, command, is_new }, repeat, deadline).await {
+                // The leader has yet to apply the rules that this node goes by, and has proposed nothing.
+                Err(refusal) if is_short && refusal.code == Code::Conflict => {}
+                outcome => break outcome?,
+            }
+        };
+        match reply {
             Reply::Refused(refusal) => Err(refusal),
             reply => {
                 self.written.note(group, self.now(group));

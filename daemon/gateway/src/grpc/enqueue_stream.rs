@@ -87,18 +87,25 @@ fn better_prefix(app: &App, batch: &proto::EnqueueBatch) -> String {
     draws.take(16 * usize::from(partitions)).find(|draw| is_there(draw)).unwrap_or_default()
 }
 
-async fn enqueue(app: &Arc<App>, call: &Call, batch: proto::EnqueueBatch) -> Result<proto::EnqueueResponse, Refusal> {
+async fn enqueue(
+    app: &Arc<App>,
+    call: &Call,
+    mut batch: proto::EnqueueBatch,
+) -> Result<proto::EnqueueResponse, Refusal> {
     let _place = enter(app, call)?;
     let call =
         call.part(Duration::from_millis(app.limits.request_timeout_ms)).keyed(ENQUEUE, &batch.idempotency_key)?;
     let call = call.kept(batch.key_kept_ms);
-    let body = call.key.as_ref().map_or([0; 16], |_| digest_of(&batch.jobs));
+    let body = call.key.as_ref().map_or([0; 16], |_| digest_of(&mut batch.jobs));
     let jobs = checked::new_jobs(batch.jobs)?;
     let work = service::enqueue::enqueue(app, &call, jobs, || body);
     tokio::time::timeout_at(call.deadline.into(), work).await.unwrap_or_else(|_| Err(late()))
 }
 
-/// The hash of the jobs alone: one key may come by stream and by call.
-pub(super) fn digest_of(jobs: &[proto::NewJob]) -> [u8; 16] {
-    digest(&proto::EnqueueRequest { jobs: jobs.to_vec(), idempotency_key: String::new() })
+/// The hash of the jobs alone: one key may come by stream and by call. They are lent to a message, and come back.
+pub(super) fn digest_of(jobs: &mut Vec<proto::NewJob>) -> [u8; 16] {
+    let request = proto::EnqueueRequest { jobs: std::mem::take(jobs), idempotency_key: String::new() };
+    let hash = digest(&request);
+    *jobs = request.jobs;
+    hash
 }

@@ -29,7 +29,7 @@ implement!(
             let mut message = request.into_inner();
             message.jobs.iter_mut().for_each(|job| call.caller.fill(&mut job.project_id));
             let call = call.keyed(ENQUEUE, &message.idempotency_key).map_err(status_of)?;
-            let body = call.key.as_ref().map_or([0; 16], |_| enqueue_stream::digest_of(&message.jobs));
+            let body = call.key.as_ref().map_or([0; 16], |_| enqueue_stream::digest_of(&mut message.jobs));
             unary(&call, async {
                 let jobs = checked::new_jobs(message.jobs)?;
                 service::enqueue::enqueue(&self.app, &call, jobs, || body).await
