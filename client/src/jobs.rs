@@ -34,7 +34,7 @@ impl Client {
         }
         let request = proto::EnqueueRequest {
             jobs: jobs.into_iter().map(Into::into).collect(),
-            idempotency_key: idempotency_key.unwrap_or_else(|| uuid::Uuid::new_v4().to_string()),
+            idempotency_key: idempotency_key.unwrap_or_else(|| crate::random_id().to_string()),
         };
         let send = |link: crate::net::Link, request| async move { link.jobs().enqueue(request).await };
         let response = self.call(request, Repeat::Always, send).await?;

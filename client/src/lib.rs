@@ -77,3 +77,8 @@ pub use run::{Call, Child, Emitted, Run, RunContext, RunError, RunStream, Step, 
 pub use trace::TraceContext;
 pub use worker::{Failure, JobContext, Output, Summary, Worker, WorkerBuilder};
 pub use workflow::NewWorkflow;
+
+/// A UUID of version 4. The generator of `uuid` itself would bring a second version of `rand`.
+fn random_id() -> uuid::Uuid {
+    uuid::Builder::from_random_bytes(rand::random()).into_uuid()
+}

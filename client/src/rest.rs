@@ -37,7 +37,7 @@ impl Client {
 
     /// Posts JSON under an idempotency key of its own, so that it can be tried again.
     pub(crate) async fn post<T: DeserializeOwned>(&self, at: &str, body: &serde_json::Value) -> Result<T, Error> {
-        let (body, idempotency) = (Bytes::from(body.to_string()), uuid::Uuid::new_v4().to_string());
+        let (body, idempotency) = (Bytes::from(body.to_string()), crate::random_id().to_string());
         let mut tries = Tries::default();
         loop {
             let request =

@@ -38,7 +38,7 @@ impl Client {
     /// [`BulkProgress`](crate::json::BulkProgress).
     pub async fn start_bulk(&self, mut bulk: proto::StartBulkRequest) -> Result<proto::JobStateResponse, Error> {
         if bulk.idempotency_key.is_empty() {
-            bulk.idempotency_key = uuid::Uuid::new_v4().to_string();
+            bulk.idempotency_key = crate::random_id().to_string();
         }
         self.call(bulk, Repeat::Always, |link: Link, request| async move { link.search().start_bulk(request).await })
             .await

@@ -21,7 +21,7 @@ impl Client {
         mut request: proto::StartWorkflowRequest,
     ) -> Result<proto::WorkflowStatusResponse, Error> {
         if request.idempotency_key.is_empty() {
-            request.idempotency_key = uuid::Uuid::new_v4().to_string();
+            request.idempotency_key = crate::random_id().to_string();
         }
         let folder = folder_of(&request.idempotency_key);
         request.input = self.fit_members(&request.project_id, &folder, request.input).await?;
@@ -108,7 +108,7 @@ impl Client {
         name: &str,
         payload: impl Into<Bytes>,
     ) -> Result<proto::WorkflowStatusResponse, Error> {
-        let idempotency_key = uuid::Uuid::new_v4().to_string();
+        let idempotency_key = crate::random_id().to_string();
         let payload = self.fit_workflow_signal(id, &idempotency_key, payload.into()).await?;
         let request = proto::SignalWorkflowRequest { id: id.into(), name: name.into(), payload, idempotency_key };
         self.call(request, Repeat::Always, |link, request| async move { link.workflows().signal(request).await }).await

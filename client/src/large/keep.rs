@@ -63,7 +63,7 @@ impl Client {
 
     /// The same for new jobs, each in its own project. `key` is that under which the caller may send them again.
     pub(crate) async fn fit_jobs(&self, jobs: &mut [NewJob], key: Option<&str>) -> Result<(), Error> {
-        let folder = || folder_of(&key.map_or_else(|| uuid::Uuid::new_v4().to_string(), str::to_owned));
+        let folder = || folder_of(&key.map_or_else(|| crate::random_id().to_string(), str::to_owned));
         for NewJob(job) in jobs {
             if let Some(payload) = &mut job.payload {
                 self.fit(or_default(&job.project_id), |data| path_in(&folder(), data), payload).await?;
@@ -108,7 +108,7 @@ impl Client {
             return Ok(text);
         }
         let job = self.job(id).await?;
-        self.name(&job.project_id, format!("{}{}", signals_folder(&job.id), uuid::Uuid::new_v4()), text, true).await
+        self.name(&job.project_id, format!("{}{}", signals_folder(&job.id), crate::random_id()), text, true).await
     }
 
     /// The same for a signal to a workflow, under this idempotency key.

@@ -68,7 +68,7 @@ impl Batch {
     /// partition: larger entries there, and its jobs keep their order.
     pub(super) fn new(producer: &Arc<str>, entries: Vec<Entry>, now: Instant) -> Self {
         let end = entries.iter().map(|entry| entry.end).min().unwrap_or(now);
-        let key = format!("{producer}/{}", uuid::Uuid::new_v4().simple());
+        let key = format!("{producer}/{}", crate::random_id().simple());
         Self {
             producer: producer.clone(),
             key,

@@ -66,7 +66,7 @@ impl Pump {
             inbox,
             closed: false,
             held_over: None,
-            name: uuid::Uuid::new_v4().simple().to_string().into(),
+            name: crate::random_id().simple().to_string().into(),
             waiting: VecDeque::new(),
             sent: HashMap::new(),
             next_id: 1,

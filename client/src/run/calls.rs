@@ -39,7 +39,7 @@ impl Client {
 
     /// Tells those who watch a run up to 1,000 events, under the run's lease.
     pub async fn emit(&self, id: &str, lease_token: u64, events: Vec<proto::Emitted>) -> Result<(), Error> {
-        let idempotency_key = uuid::Uuid::new_v4().to_string();
+        let idempotency_key = crate::random_id().to_string();
         let request = proto::EmitRequest { id: id.into(), lease_token, events, idempotency_key };
         let send = |link: Link, request| async move { link.streams().emit(request).await };
         self.call(request, Repeat::Always, send).await.map(drop)
@@ -57,7 +57,7 @@ impl Client {
             id: id.into(),
             name: name.into(),
             payload: self.fit_signal(id, payload.into()).await?,
-            idempotency_key: uuid::Uuid::new_v4().to_string(),
+            idempotency_key: crate::random_id().to_string(),
         };
         self.call(request, Repeat::Always, |link, request| async move { link.runs().signal(request).await }).await
     }
@@ -84,7 +84,7 @@ impl Client {
         let request = proto::RetryFromRequest {
             id: id.into(),
             from: key.into(),
-            idempotency_key: uuid::Uuid::new_v4().to_string(),
+            idempotency_key: crate::random_id().to_string(),
         };
         self.call(request, Repeat::Always, |link, request| async move { link.runs().retry_from(request).await }).await
     }

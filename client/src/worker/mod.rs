@@ -92,7 +92,7 @@ pub struct Summary {
 impl Worker {
     /// Starts to say how a worker of these queues works.
     pub fn builder<Q: Into<String>>(client: &Client, queues: impl IntoIterator<Item = Q>) -> WorkerBuilder {
-        let random = uuid::Uuid::new_v4().simple().to_string();
+        let random = crate::random_id().simple().to_string();
         let config = Config {
             queues: queues.into_iter().map(Into::into).collect(),
             worker_id: format!("w-{}-{}", std::process::id(), &random[..8]),

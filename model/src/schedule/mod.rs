@@ -3,6 +3,10 @@
 //! A schedule lives in one partition, and so does all that it starts: a tick and its run are one
 //! command, so that no tick starts two runs, whoever leads and whatever the nodes' clocks do.
 
+#[cfg(feature = "cron")]
+pub mod cron;
+#[cfg(not(feature = "cron"))]
+#[path = "no_cron.rs"]
 pub mod cron;
 mod timetable;
 

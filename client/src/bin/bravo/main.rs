@@ -44,6 +44,10 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use exit::Failure;
 use global::Global;
 
+/// With glibc's allocator, `bench` would take time from the nodes that it measures.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Lists the commands: a module, its place in the help, its call.
 macro_rules! commands {
     ($($(#[$help:meta])+ $module:ident => $variant:ident,)+) => {
