@@ -5,8 +5,10 @@
 
 use std::any::Any;
 use std::borrow::Cow;
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::{Arc, OnceLock};
+use std::task::Poll;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -81,9 +83,37 @@ pub(crate) fn message_of(panic: &(dyn Any + Send)) -> &str {
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }
 
+/// Lets the tasks that are ready run first. For a task that gathers what others hand in: tokio runs it right behind the one
+/// that woke it, so it would find one item each time. Unlike `yield_now`, this costs no system call.
+pub async fn let_others_run() {
+    let mut has_waited = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_waited, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_task_that_lets_others_run_gathers_what_all_ready_ones_send() {
+        let gathering = tokio::spawn(async {
+            let (sender, mut sent) = tokio::sync::mpsc::unbounded_channel();
+            for sender in vec![sender; 10] {
+                tokio::spawn(async move { sender.send(()) });
+            }
+            sent.recv().await;
+            let_others_run().await;
+            1 + sent.len()
+        });
+        assert_eq!(gathering.await.unwrap(), 10);
+    }
 
     #[tokio::test]
     async fn the_panic_of_an_essential_task_is_told_with_its_name_and_that_of_a_request_is_its_own() {

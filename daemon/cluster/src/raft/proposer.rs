@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bravo_common::ids::group_name;
-use bravo_common::tasks::Tasks;
+use bravo_common::tasks::{Tasks, let_others_run};
 use bravo_model::Reply;
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -175,6 +175,9 @@ async fn run(
             _ => inflight.is_empty(),
         };
         if may_go {
+            let_others_run().await;
+            let room = options.batch_commands_max.saturating_sub(arrived.len());
+            arrived.extend(std::iter::from_fn(|| receiver.try_recv().ok()).take(room));
             company_until = None;
             last_began = Instant::now();
             if let Some(leader) = replica.foreign_leader().or_else(|| is_cut_off().then_some(None)) {

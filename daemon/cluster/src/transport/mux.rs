@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bravo_common::tasks::let_others_run;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use quinn::{Connection, SendStream};
@@ -83,6 +84,7 @@ pub(super) async fn write_frames(mut stream: SendStream, mut queued: mpsc::Recei
     let mut frames = FrameWriter::default();
     while let Some((id, body)) = queued.recv().await {
         frames.put(id, body);
+        let_others_run().await;
         while frames.waiting() < WRITE_BYTES {
             match queued.try_recv() {
                 Ok((id, body)) => frames.put(id, body),
