@@ -30,10 +30,13 @@ QUEUE = "backlog"
 
 
 class Cluster:
-    """Nodes with default settings, each a process, that end with the stack."""
+    """Nodes with default settings but for the variables, each a process, that end with the stack."""
 
-    def __init__(self, programs: Path, port: int, nodes: int, stack: ExitStack) -> None:
+    def __init__(
+        self, programs: Path, port: int, nodes: int, stack: ExitStack, variables: dict[str, str] | None = None
+    ) -> None:
         self.programs = programs
+        self.environment = os.environ | {"RUST_LOG": "error"} | (variables or {})
         self.folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bravo-backlog-")))
         self.nodes: dict[int, subprocess.Popen[bytes]] = {}
         stack.callback(self.kill_all)
@@ -53,7 +56,12 @@ class Cluster:
 
     def start(self, id: int) -> None:
         line = [str(self.programs / "bravod"), "--config", f"node-{id}.toml"]
-        self.nodes[id] = subprocess.Popen(line, cwd=self.folder, env=os.environ | {"RUST_LOG": "error"})
+        self.nodes[id] = subprocess.Popen(line, cwd=self.folder, env=self.environment)
+
+    def stop(self, id: int) -> None:
+        self.nodes[id].terminate()
+        self.nodes[id].wait(60)
+        del self.nodes[id]
 
     def kill(self, id: int) -> None:
         node = self.nodes.pop(id)

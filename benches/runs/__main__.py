@@ -18,5 +18,7 @@ with tempfile.TemporaryDirectory(dir=os.environ.get("BRAVO_BENCH_DIR")) as folde
         options = [*sys.argv[1:], "--worker", str(worker.pid), "--nodes", *pids]
         subprocess.run([sys.executable, HERE / "load.py", *options], check=True)
     finally:
-        worker.terminate()
-        worker.wait()
+        # Not killed: the nodes of scripts/package/train.sh write their counts when they exit.
+        for process in [worker, *nodes.values()]:
+            process.terminate()
+            process.wait()

@@ -1,17 +1,18 @@
 #!/usr/bin/env bash
 # Makes the packages of Bravo from this checkout: the same bytes from the same commit and tools, which twice.sh checks.
 #
-#   scripts/package/make.sh [--arch ARCH] [--glibc VERSION] [--binaries DIR] [--out DIR] [--quick] [KIND]...
+#   scripts/package/make.sh [--arch ARCH] [--glibc VERSION] [--pgo FILE] [--binaries DIR] [--out DIR] [--quick] [KIND]...
 #
 # KIND is archives, debian, docker, npm or python-wheel; all of them, into target/packages, unless given.
 # The programs are built for x86_64 or arm64, this machine's kind unless given, and for glibc 2.28 (Debian 10, RHEL 8) or later,
 # unless --binaries names a folder with bravod, bravo and bravo-agent. --quick packs for tests.
+# --pgo makes them faster and smaller, with the file that train.sh wrote.
 # The first line of each deploy/*/make.sh that is no comment says which programs it needs.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
-binaries='' arch=$(uname -m) glibc=2.28 kinds=()
+binaries='' pgo='' arch=$(uname -m) glibc=2.28 kinds=()
 export OUT=$target/packages
 export BRAVO_QUICK=''
 while [ $# -gt 0 ]; do
@@ -19,6 +20,7 @@ while [ $# -gt 0 ]; do
         --binaries) binaries=$(realpath "$2"); shift ;;
         --arch) arch=$2; shift ;;
         --glibc) glibc=$2; shift ;;
+        --pgo) pgo=$(realpath --canonicalize-existing "$2"); shift ;;
         --out) OUT=$(realpath --canonicalize-missing "$2"); shift ;;
         --quick) BRAVO_QUICK=1 ;;
         archives | debian | docker | npm | python-wheel) kinds+=("$1") ;;
@@ -27,7 +29,7 @@ while [ $# -gt 0 ]; do
     shift
 done
 if [ ${#kinds[@]} = 0 ]; then kinds=(archives debian docker npm python-wheel); fi
-[ -n "$binaries" ] || binaries=$(scripts/package/build.sh "$target" "$arch" "$glibc")
+[ -n "$binaries" ] || binaries=$(scripts/package/build.sh "$target" "$arch" "$glibc" "$pgo")
 
 export WORK=$OUT/work
 export VERSION ARCH GLIBC SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC

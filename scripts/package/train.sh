@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# Writes target/bravo.profdata, for `make.sh --pgo`: how often each branch of the programs is taken under usual loads. It fits this
+# commit, this version of Rust and this machine's kind. Needs `rustup component add llvm-tools`, or micromamba.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
+host=$(rustc -vV | sed -n 's/^host: //p')
+
+profdata=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
+if [ ! -x "$profdata" ]; then
+    llvm=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
+    profdata=$target/llvm-$llvm/bin/llvm-profdata
+    [ -x "$profdata" ] || micromamba create --yes --quiet --prefix "$target/llvm-$llvm" --channel conda-forge "llvm-tools=$llvm"
+fi
+
+# Counts go by the names of functions, which have a hash of cargo's profile, features and target: these must be those of build.sh.
+RUSTFLAGS=-Cprofile-generate \
+    cargo build --profile dist --locked -p bravo-daemon -p bravo-client --bins --target "$host" --target-dir "$target/training"
+
+counts=$(mktemp -d)
+trap 'rm -rf "$counts"' EXIT
+export BRAVO_BIN=$target/training/$host/dist LLVM_PROFILE_FILE=$counts/%m.profraw
+python3 -B benches/train.py "$BRAVO_BIN"
+benches/runs/run.sh --seconds 4 --full 200 --parked 2000
+"$profdata" merge --output "$target/bravo.profdata" "$counts"
