@@ -15,7 +15,7 @@ pub(crate) fn keys(tag: u8, seq: u64, metadata: &[u8]) -> impl Iterator<Item = K
 impl State<'_> {
     /// Writes the rows of one that comes, or removes those of one that goes.
     pub(crate) fn index_attributes(&mut self, tag: u8, seq: u64, metadata: &[u8], comes: bool) {
-        if metadata.is_empty() || self.rules < rules::ATTRIBUTES {
+        if !metadata::may_have_attributes(metadata) || self.rules < rules::ATTRIBUTES {
             return;
         }
         for key in keys(tag, seq, metadata) {

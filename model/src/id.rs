@@ -19,11 +19,22 @@ pub struct JobId {
     pub seq: u64,
 }
 
+impl JobId {
+    /// Hands over its text part by part, which is quicker than formatting it.
+    #[inline(always)]
+    pub fn write(self, mut take: impl FnMut(&str)) {
+        take("j");
+        take(itoa::Buffer::new().format(self.partition));
+        take("-");
+        take(itoa::Buffer::new().format(self.seq));
+    }
+}
+
 impl fmt::Display for JobId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // In one piece, so that a string that takes it need not grow.
-        let (mut partition, mut seq, mut text) = (itoa::Buffer::new(), itoa::Buffer::new(), SmolStrBuilder::new());
-        ["j", partition.format(self.partition), "-", seq.format(self.seq)].iter().for_each(|part| text.push_str(part));
+        let mut text = SmolStrBuilder::new();
+        self.write(|part| text.push_str(part));
         f.write_str(&text.finish())
     }
 }

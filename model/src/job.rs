@@ -159,6 +159,15 @@ pub struct FailedAttempt {
 const TOKEN_PLACES: u64 = 1 << 42;
 
 impl Job {
+    /// A copy that is to take this record's place. The metadata moves to it: sharing would take two atomic operations.
+    #[inline(always)]
+    pub(crate) fn successor(&mut self) -> Self {
+        let metadata = std::mem::take(&mut self.metadata);
+        let mut next = self.clone();
+        next.metadata = metadata;
+        next
+    }
+
     /// The fencing tokens of its leases are larger. Tasks of one workflow have tokens of their own, since a worker that adds
     /// tasks to it is known by its token. All are numbers that JavaScript can tell apart, however large those of jobs are.
     pub(crate) fn tokens_from(&self) -> u64 {

@@ -29,9 +29,14 @@ fn mentions(metadata: &[u8], quoted: &str) -> bool {
     metadata.len() >= quoted.len() && std::str::from_utf8(metadata).is_ok_and(|text| text.contains(quoted))
 }
 
+/// False for most metadata that has none, without parsing it.
+pub(crate) fn may_have_attributes(metadata: &[u8]) -> bool {
+    // A trace's context has no `u`, and a search that does not end early looks at many bytes at once.
+    metadata.iter().fold(false, |is_found, byte| is_found | (*byte == b'u')) && mentions(metadata, "\"attributes\"")
+}
+
 fn attributes(metadata: &[u8]) -> Members<'_> {
-    // One letter is found much faster than a word, and a trace's context has no `u`.
-    if !metadata.contains(&b'u') || !mentions(metadata, "\"attributes\"") {
+    if !may_have_attributes(metadata) {
         return Members::new();
     }
     members(metadata).get("attributes").map(|object| members(object.get().as_bytes())).unwrap_or_default()

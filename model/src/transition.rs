@@ -18,7 +18,8 @@ use crate::txn::Key;
 const LOOKED_AT_MAX: usize = 64;
 
 impl State<'_> {
-    /// Replaces a job's record (absent: it is new, or gone) and lets those it held back move up.
+    /// Replaces a job's record (absent: it is new, or gone) and lets those it held back move up. Where there is a new record,
+    /// the old one may lack its metadata: see [`Job::successor`].
     pub(crate) fn transition(&mut self, old: Option<&Job>, new: Option<&Job>) {
         let Some(hashes) = new.or(old).map(Hashes::of) else { return };
         let slot = self.write(old, new, &hashes);

@@ -16,7 +16,7 @@ impl State<'_> {
     }
 
     fn ack_one(&mut self, ack: Ack) -> Result<ItemResult, Code> {
-        let old = match self.leased(ack.seq, self.token_despite(Bug::AckByOldToken, ack.seq, ack.token)) {
+        let mut old = match self.leased(ack.seq, self.token_despite(Bug::AckByOldToken, ack.seq, ack.token)) {
             Ok(job) => job,
             Err(code) => {
                 let accepted = self.job_asked(ack.seq).is_some_and(|job| job.acked_token == Some(ack.token));
@@ -29,7 +29,7 @@ impl State<'_> {
         if let Some(result) = &ack.result {
             self.put(table::by_seq(tag::RESULT, ack.seq), result);
         }
-        let mut new = old.clone();
+        let mut new = old.successor();
         new.acked_token = Some(ack.token);
         new.error = None;
         self.finish(&old, new, JobState::Succeeded);

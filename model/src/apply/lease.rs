@@ -158,7 +158,7 @@ impl State<'_> {
         }
     }
 
-    fn meet(&mut self, old: Job, lease: &Lease, budget: &mut Budget, given: &mut Vec<LeasedJob>) -> Met {
+    fn meet(&mut self, mut old: Job, lease: &Lease, budget: &mut Budget, given: &mut Vec<LeasedJob>) -> Met {
         let now = self.now();
         if old.deadline.is_some_and(|deadline| deadline <= now) {
             self.die(&old, old.clone(), Some(DEADLINE_EXCEEDED));
@@ -183,7 +183,7 @@ impl State<'_> {
             0 => *budget.first_lane.get_or_insert_with(|| fair::plain_lane(old.project.as_str())),
             lane => lane,
         };
-        let mut job = old.clone();
+        let mut job = old.successor();
         job.state = JobState::Leased;
         job.attempt = job.attempt.saturating_add(1);
         let least = self.restored.map_or(0, |restored| restored.at).max(job.tokens_from());

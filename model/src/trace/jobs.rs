@@ -21,6 +21,7 @@ struct Sampled {
 
 impl Sampled {
     /// A span under the enqueue that ends now.
+    #[inline(always)]
     fn span(&self, role: Role, which: u64, from: Time, step: Step) -> Span {
         Span {
             under: self.under.span(self.ids.own()),
@@ -28,7 +29,7 @@ impl Sampled {
             from: from.min(self.now),
             until: self.now,
             error: None,
-            what: What::Job(self.job.clone(), step),
+            what: What::Job(self.job, step),
         }
     }
 }
@@ -39,16 +40,16 @@ impl State<'_> {
         if self.tracing.is_none() || old.state.is_final() || new.is_some_and(|new| new.state == old.state) {
             return;
         }
-        let Some(sampled) = self.sample(old) else { return };
+        let Some(sampled) = self.sample(new.unwrap_or(old)) else { return };
         let is_over = new.is_none_or(|new| new.state.is_final());
         if old.started_at.is_none() && (is_over || new.is_some_and(|new| new.state == JobState::Leased)) {
             self.trace_enqueue(&sampled, old);
         }
         if old.state == JobState::Leased {
             self.trace_lease(&sampled, old, new);
-        } else if let Some(mut span) = self.wait_of(&sampled, old) {
-            span.error = new.filter(|new| new.state == JobState::Dead).map(error_of);
-            self.trace(span);
+        } else if let Some((role, from, why)) = self.wait_of(old) {
+            let error = new.filter(|new| new.state == JobState::Dead).map(error_of);
+            self.trace(Span { error, ..sampled.span(role, mix(old.lease_token) ^ from, from, Step::Wait(why)) });
         }
     }
 
@@ -69,6 +70,7 @@ impl State<'_> {
         }
     }
 
+    #[inline(always)] // A span is large: it is made where it will lie.
     pub(super) fn trace(&mut self, span: Span) {
         if let Some(tracing) = &mut self.tracing {
             tracing.traced.spans.push(span);
@@ -83,7 +85,7 @@ impl State<'_> {
             None => sampler.place(&job.metadata, ids)?,
         };
         let id = JobId { partition: self.partition, seq: job.seq };
-        let job = OfJob { id, names: self.tracing.as_mut()?.names_of(job) };
+        let job = OfJob { id, names: self.tracing.as_mut()?.traced.names_of(job) };
         Some(Sampled { under, ids, job, now: self.now() })
     }
 
@@ -97,13 +99,13 @@ impl State<'_> {
             from: job.enqueued_at,
             until: job.enqueued_at,
             error: None,
-            what: What::Job(sampled.job.clone(), step),
+            what: What::Job(sampled.job, step),
         });
     }
 
-    /// The wait that ends; none where the rows do not say since when it lasts.
-    fn wait_of(&self, sampled: &Sampled, job: &Job) -> Option<Span> {
-        let (role, from, why) = match (job.state, job.started_at) {
+    /// The wait that ends, since when it lasts, and why; none where the rows do not say since when.
+    fn wait_of(&self, job: &Job) -> Option<(Role, Time, Option<&'static str>)> {
+        Some(match (job.state, job.started_at) {
             (JobState::Ready, _) => {
                 let why = match job.keeping.place {
                     Place::Behind => Some("behind_order_key"),
@@ -118,8 +120,7 @@ impl State<'_> {
                 (Role::Scheduled, failed.filter(|last| last.started_at == started_at)?.ended_at, Some("backoff"))
             }
             _ => return None,
-        };
-        Some(sampled.span(role, mix(job.lease_token) ^ from, from, Step::Wait(why)))
+        })
     }
 
     fn trace_lease(&mut self, sampled: &Sampled, old: &Job, new: Option<&Job>) {

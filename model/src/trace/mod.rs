@@ -31,6 +31,24 @@ pub struct Traced {
     pub spans: Vec<Span>,
     /// Sampled jobs whose turn in their order key has come. Their records do not show that they waited for it.
     pub turns: Vec<u64>,
+    /// The names of its spans' jobs. Jobs in a row that have the same ones share them.
+    pub names: Vec<Names>,
+}
+
+impl Traced {
+    /// Empties it, and keeps its memory.
+    pub fn clear(&mut self) {
+        self.spans.clear();
+        self.turns.clear();
+        self.names.clear();
+    }
+
+    fn names_of(&mut self, job: &Job) -> usize {
+        if self.names.last().is_none_or(|last| last.queue != job.queue || last.project != job.project) {
+            self.names.push(Names { queue: job.queue.clone(), project: job.project.clone() });
+        }
+        self.names.len() - 1
+    }
 }
 
 /// A stretch of time in a trace.
@@ -89,12 +107,12 @@ pub enum What {
 }
 
 /// What all spans of a job say.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct OfJob {
     /// Its id.
     pub id: JobId,
-    /// Where it is and whose, which it shares with the jobs before it in the entry.
-    pub names: Arc<Names>,
+    /// Where it is and whose: a place in [`Traced::names`].
+    pub names: usize,
 }
 
 /// The names of a job.
@@ -154,19 +172,11 @@ pub struct OfWorkflow {
 pub struct Tracing {
     sampler: Sampler,
     pub(crate) traced: Traced,
-    /// Those of the job that was sampled last.
-    names: Option<Arc<Names>>,
 }
 
 impl Tracing {
     /// Adds to `traced`, which may be an emptied one whose memory is used again.
     pub fn new(sampler: Sampler, traced: Traced) -> Self {
-        Self { sampler, traced, names: None }
-    }
-
-    fn names_of(&mut self, job: &Job) -> Arc<Names> {
-        self.names.take_if(|last| last.queue != job.queue || last.project != job.project);
-        let new = || Arc::new(Names { queue: job.queue.clone(), project: job.project.clone() });
-        self.names.get_or_insert_with(new).clone()
+        Self { sampler, traced }
     }
 }

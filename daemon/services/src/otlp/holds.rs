@@ -48,10 +48,14 @@ impl Holds {
             turns.clear();
         }
         turns.extend(traced.turns.iter().map(|seq| JobId { partition, seq: *seq }));
+        let queues = queues.get(&partition).filter(|queues| !queues.is_empty());
+        if queues.is_none() && turns.is_empty() {
+            return;
+        }
         for span in &mut traced.spans {
             let What::Job(job, Step::Wait(why)) = &mut span.what else { continue };
             let has_had_turn = !turns.is_empty() && turns.remove(&job.id);
-            let holds = queues.get(&partition).and_then(|queues| queues.get(&job.names.queue)).into_iter().flatten();
+            let holds = queues.and_then(|queues| queues.get(&traced.names[job.names].queue)).into_iter().flatten();
             let lasted = |hold: &Hold| Some((hold.until.checked_sub(hold.from.max(span.from))?, hold.why));
             let longest = || holds.filter_map(lasted).max().map(|(_, why)| why);
             *why = why.or(has_had_turn.then_some("behind_order_key")).or_else(longest);

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bravo_model::trace::Span;
+use bravo_model::trace::{Names, Span};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message;
@@ -44,9 +44,9 @@ impl Requests {
     }
 }
 
-impl<'a> Extend<&'a Span> for Requests {
-    fn extend<I: IntoIterator<Item = &'a Span>>(&mut self, spans: I) {
-        for span in spans {
+impl<'a> Extend<(&'a Span, &'a [Names])> for Requests {
+    fn extend<I: IntoIterator<Item = (&'a Span, &'a [Names])>>(&mut self, spans: I) {
+        for (span, names) in spans {
             if self
                 .waiting
                 .back()
@@ -57,7 +57,7 @@ impl<'a> Extend<&'a Span> for Requests {
                 self.waiting.push_back((Wire(buffer), 0));
             }
             if let Some((last, count)) = self.waiting.back_mut() {
-                last.message(2, |wire| self.spans.write(wire, span));
+                last.message(2, |wire| self.spans.write(wire, span, names));
                 *count += 1;
                 self.count += 1;
             }

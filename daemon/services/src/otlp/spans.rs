@@ -1,8 +1,6 @@
 //! Spans as OTLP has them, with the names of OpenTelemetry's conventions for messaging.
 
-use std::fmt::Write;
-
-use bravo_model::trace::{OfJob, OfWorkflow, Span, Step, What};
+use bravo_model::trace::{Names, OfWorkflow, Span, Step, What};
 use bravo_model::{JobId, Name};
 use opentelemetry_proto::tonic::trace::v1::SpanFlags;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
@@ -36,8 +34,8 @@ pub(super) struct Spans {
 }
 
 impl Spans {
-    /// Appends the fields of a span.
-    pub(super) fn write(&mut self, wire: &mut Wire, span: &Span) {
+    /// Appends the fields of a span; `names` are those of its entry.
+    pub(super) fn write(&mut self, wire: &mut Wire, span: &Span, names: &[Names]) {
         let under = &span.under;
         wire.bytes(field::TRACE, &under.trace.to_be_bytes());
         wire.bytes(field::ID, &span.id.to_be_bytes());
@@ -59,7 +57,7 @@ impl Spans {
             wire.text_attribute("error.type", error_type(&span.what));
         }
         match &span.what {
-            What::Job(job, step) => self.job(wire, job, step),
+            What::Job(job, step) => self.job(wire, job.id, &names[job.names], step),
             What::Workflow(workflow) => write_workflow(wire, workflow, span.until.saturating_sub(span.from)),
             What::Task { workflow, task, why } => {
                 write_name(wire, "wait", task.as_str(), SpanKind::Internal);
@@ -70,17 +68,17 @@ impl Spans {
         }
     }
 
-    fn job(&mut self, wire: &mut Wire, job: &OfJob, step: &Step) {
-        wire.0.extend_from_slice(self.operation(&job.names.queue, step));
+    fn job(&mut self, wire: &mut Wire, job: JobId, names: &Names, step: &Step) {
+        wire.0.extend_from_slice(self.operation(&names.queue, step));
         let (last, id) = &mut self.of_job;
-        if last.replace(job.id) != Some(job.id) {
+        if last.replace(job) != Some(job) {
             id.clear();
-            let _ = write!(id, "{}", job.id);
+            job.write(|part| id.push_str(part));
         }
         wire.text_attribute("messaging.message.id", id);
         match step {
             Step::Enqueue { payload_bytes, task } => {
-                wire.text_attribute("bravo.project", job.names.project.as_str());
+                wire.text_attribute("bravo.project", names.project.as_str());
                 wire.number_attribute("messaging.message.body.size", (*payload_bytes).into());
                 if let Some((workflow, task)) = task {
                     wire.text_attribute("workflow.id", &workflow.to_string());

@@ -56,10 +56,9 @@ impl Tracer for Traces {
     fn take(&self, partition: u16, mut traced: Traced) {
         if !traced.spans.is_empty() || !traced.turns.is_empty() {
             self.holds.explain(partition, &mut traced);
-            self.queue.add(traced.spans.iter());
-            traced.spans.clear();
-            traced.turns.clear();
+            self.queue.add(traced.spans.iter().map(|span| (span, &traced.names[..])));
         }
+        traced.clear();
         if traced.spans.capacity() <= SPARE_SPANS_MAX {
             self.spare.lock().push(traced);
         }

@@ -44,6 +44,9 @@ impl Wire {
     /// What stands before so many bytes of a field.
     #[inline(always)]
     pub(super) fn head(&mut self, field: u32, bytes: usize) {
+        if field < 16 && bytes < 0x80 {
+            return self.0.extend_from_slice(&[short_key(field), bytes as u8]);
+        }
         self.key(field, SIZED);
         self.varint(bytes as u64);
     }
@@ -69,6 +72,13 @@ impl Wire {
     /// An attribute of a span.
     #[inline(always)]
     pub(super) fn text_attribute(&mut self, key: &str, text: &str) {
+        // Nearly always each of the four lengths takes one byte.
+        if let all @ ..0x80 = key.len() + text.len() + 6 {
+            self.0.extend_from_slice(&[short_key(ATTRIBUTES), all as u8, short_key(1), key.len() as u8]);
+            self.0.extend_from_slice(key.as_bytes());
+            self.0.extend_from_slice(&[short_key(2), text.len() as u8 + 2, short_key(1), text.len() as u8]);
+            return self.0.extend_from_slice(text.as_bytes());
+        }
         self.attribute(key, sized(text.len()));
         self.bytes(1, text.as_bytes());
     }
@@ -103,6 +113,11 @@ impl Wire {
     }
 }
 
+/// The key of a field with a length and a number below 16.
+const fn short_key(field: u32) -> u8 {
+    (field << 3 | SIZED) as u8
+}
+
 /// All that a field with a number below 16 and so many bytes takes.
 #[inline(always)]
 pub(super) fn sized(bytes: usize) -> usize {
@@ -112,4 +127,29 @@ pub(super) fn sized(bytes: usize) -> usize {
 #[inline(always)]
 fn varint_bytes(number: u64) -> usize {
     (number | 1).ilog2() as usize / 7 + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use opentelemetry_proto::tonic::common::v1::any_value::Value;
+    use opentelemetry_proto::tonic::trace::v1::ScopeSpans;
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn texts_of_all_lengths_are_written_as_prost_writes_them() {
+        for text in (1..300).chain(8_150..8_200).map(|length| "x".repeat(length)) {
+            let mut wire = Wire::default();
+            wire.message(2, |span| {
+                span.bytes(5, text.as_bytes());
+                span.text_attribute("key", &text);
+            });
+            let read = ScopeSpans::decode(&wire.0[..]).unwrap();
+            assert_eq!(read.encode_to_vec(), wire.0);
+            let (span, attribute) = (&read.spans[0], &read.spans[0].attributes[0]);
+            assert_eq!((&span.name, &*attribute.key), (&text, "key"));
+            assert_eq!(attribute.value.clone().unwrap().value, Some(Value::StringValue(text)));
+        }
+    }
 }

@@ -75,7 +75,8 @@ pub(crate) async fn enqueue(
 fn check(app: &App, call: &Call, jobs: &[NewJob]) -> Result<(), Refusal> {
     jobs.iter().try_for_each(|job| call.caller.may_write(&job.project))?;
     let texts = jobs.iter().filter(|job| job.payload.json).map(|job| job.payload.bytes.as_ref());
-    depth::check_text("payload", texts.chain(jobs.iter().map(|job| job.metadata.as_ref())))?;
+    let metadata = jobs.chunk_by(|one, next| one.metadata == next.metadata).map(|alike| alike[0].metadata.as_ref());
+    depth::check_text("payload", texts.chain(metadata))?;
     let named = jobs.iter().enumerate().map(|(place, job)| (format!("jobs[{place}].queue"), &job.queue));
     app.definitions.refuse_unknown(&app.cluster, named).map_err(|rejection| rejection.refusal)
 }
