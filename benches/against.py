@@ -12,7 +12,7 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
-from backlog import Cluster
+from cluster import Cluster
 
 LOADS = {
     "batches": "--batch 64",

@@ -22,8 +22,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import backlog
-from traces import change, read
+from cluster import Cluster as Plain
+from cluster import read
+from turns import change
 
 # Each sync takes longer while the file that SLOW_WHILE names exists.
 SLOW_SYNC = """
@@ -44,7 +45,7 @@ QUEUES = [f"rolling-{number}" for number in range(16)]
 NOTICE_MS = 500
 
 
-class Cluster(backlog.Cluster):
+class Cluster(Plain):
     """Nodes that give notice before they stop, and whose disks can be slowed down."""
 
     def start(self, id: int) -> None:

@@ -6,10 +6,8 @@ What no load here reaches is compiled for size.
 """
 
 import argparse
-import http.server
 import json
 import os
-import threading
 import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -17,8 +15,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from against import LOADS
-from backlog import QUEUE, Cluster
-from traces import Discarding, read
+from cluster import QUEUE, Cluster, read
+from traces import receiver
 
 TEMPLATES = Path(__file__).resolve().parents[1] / "deploy/templates"
 MORE_LOADS = ["--batch 64 --transport rest", "--batch 64 --payload 4096", "--mode read", "--mode workflow"]
@@ -83,9 +81,7 @@ def workflows(args: argparse.Namespace) -> None:
 
 
 def traced(args: argparse.Namespace) -> None:
-    receiver = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Discarding)
-    threading.Thread(target=receiver.serve_forever, daemon=True).start()
-    with nodes(args, OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{receiver.server_port}") as cluster:
+    with nodes(args, OTEL_EXPORTER_OTLP_ENDPOINT=receiver()) as cluster:
         load(cluster, args.seconds, *TRACED_LOADS)
 
 
