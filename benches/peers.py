@@ -51,6 +51,9 @@ def build(driver: Path) -> None:
         ("run.sh", r"case \$PEER in", "bravo3) NAME=bravo; KIND=bravo; PRESTARTED=1; URLS=$BRAVO_SERVER;;"),
     ]:
         (COPY / name).write_text(re.sub(line, rf"\g<0>\n{added}", (COPY / name).read_text()))
+    # On a slow machine three nodes of RabbitMQ take more than the driver's 30 s to start.
+    start = COPY / "start/common.sh"
+    start.write_text(start.read_text().replace("seq 300", "seq 1200"))
     subprocess.run(["cargo", "build", "--release", "--target-dir", "target"], cwd=COPY, check=True)
 
 

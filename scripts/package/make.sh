@@ -6,7 +6,7 @@
 # KIND is archives, debian, docker, npm or python-wheel; all of them, into target/packages, unless given.
 # The programs are built for x86_64 or arm64, this machine's kind unless given, and for glibc 2.28 (Debian 10, RHEL 8) or later,
 # unless --binaries names a folder with bravod, bravo and bravo-agent. --quick packs for tests.
-# --pgo makes them faster and smaller, with the file that train.sh wrote.
+# --pgo optimises them for usual loads, by the file that train.sh wrote.
 # The first line of each deploy/*/make.sh that is no comment says which programs it needs.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
