@@ -3,8 +3,7 @@
 A machine's speed changes from second to second by more than most changes gain. So clusters take turns of a tenth of a
 second, in which the others and their loads are stopped: all meet the same machine, and none works in another's time.
 
-Latencies mean nothing here. And a node that is stopped while it applies an entry may take that partition for busy and
-choose another; BRAVO_CLUSTER__PARTITIONS=1 rules that out.
+Latencies mean nothing here.
 """
 
 import itertools

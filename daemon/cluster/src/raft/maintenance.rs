@@ -17,31 +17,35 @@ const MAINTENANCE_EVERY_IDLE: Duration = Duration::from_millis(500);
 const MAINTENANCE_STEPS: usize = 16;
 /// A snapshot is due when what was applied since the last one took longer than this: a restart takes it again.
 const REPLAY_TIME_MAX: Duration = Duration::from_secs(5);
+/// One entry counts as load for at most so long. A node that stood still in the middle of one was not busy.
+const ENTRY_LOAD_MAX: Duration = Duration::from_millis(50);
 
 /// What a replica takes: memory now, and time when it is started again.
 #[derive(Default)]
 pub(super) struct Usage {
     /// Bytes held in memory, as of the last maintenance.
     bytes: AtomicU64,
-    /// Nanoseconds spent on applying entries.
-    apply_ns: AtomicU64,
+    /// Nanoseconds spent on applying entries, of each at most [`ENTRY_LOAD_MAX`].
+    busy_ns: AtomicU64,
     /// Bytes of entries applied since the last snapshot was begun.
     log_bytes: AtomicU64,
-    /// What `apply_ns` was then.
-    apply_ns_at_snapshot: AtomicU64,
+    /// Nanoseconds that those entries took.
+    log_ns: AtomicU64,
 }
 
 impl Usage {
     /// An entry of so many bytes was applied.
     pub(super) fn applied(&self, bytes: usize, took: Duration) {
         self.log_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        self.apply_ns.fetch_add(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        for (sum, time) in [(&self.log_ns, took), (&self.busy_ns, took.min(ENTRY_LOAD_MAX))] {
+            sum.fetch_add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        }
     }
 
     /// A snapshot has what was applied until now.
     pub(super) fn snapshot_begins(&self) {
         self.log_bytes.store(0, Ordering::Relaxed);
-        self.apply_ns_at_snapshot.store(self.apply_ns.load(Ordering::Relaxed), Ordering::Relaxed);
+        self.log_ns.store(0, Ordering::Relaxed);
     }
 
     /// That snapshot was not written, so one is due whether or not more is applied.
@@ -51,9 +55,11 @@ impl Usage {
 
     /// What was applied since the last snapshot was begun, and is to be applied once more after a restart.
     fn replay(&self) -> (u64, Duration) {
-        let then = self.apply_ns_at_snapshot.load(Ordering::Relaxed);
-        let took = Duration::from_nanos(self.apply_ns.load(Ordering::Relaxed).saturating_sub(then));
-        (self.log_bytes.load(Ordering::Relaxed), took)
+        (self.log_bytes.load(Ordering::Relaxed), Duration::from_nanos(self.log_ns.load(Ordering::Relaxed)))
+    }
+
+    fn busy(&self) -> Duration {
+        Duration::from_nanos(self.busy_ns.load(Ordering::Relaxed))
     }
 }
 
@@ -63,9 +69,9 @@ impl Replica {
         self.usage.bytes.load(Ordering::Relaxed)
     }
 
-    /// How long this replica has applied entries, in all.
+    /// How long this replica has applied entries, in all, without long pauses within one.
     pub fn apply_time(&self) -> Duration {
-        Duration::from_nanos(self.usage.apply_ns.load(Ordering::Relaxed))
+        self.usage.busy()
     }
 }
 
@@ -160,6 +166,16 @@ mod tests {
         assert!(is_due_on_a_full_disk(1) && !is_due_on_a_full_disk(0));
         assert!(is_due(101, 1, 1_000), "nor has a large one any log");
         assert!(is_due(11, 6, 60), "many small entries take long, whatever their bytes");
+    }
+
+    #[test]
+    fn a_pause_within_an_entry_is_little_load_and_many_short_entries_count_in_full() {
+        let (paused, busy, second) = (Usage::default(), Usage::default(), Duration::from_secs(1));
+        paused.applied(100, second);
+        (0..100).for_each(|_| busy.applied(1, second / 100));
+        assert!(paused.busy() < second / 10);
+        assert_eq!(busy.busy(), second);
+        assert_eq!(paused.replay(), busy.replay(), "an entry that was slow may be so again at a restart");
     }
 
     #[test]
