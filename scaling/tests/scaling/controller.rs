@@ -1,11 +1,10 @@
 //! What the controller of one type promises, on virtual time.
 
-mod common;
-
 use bravo_scaling::{
     Behaviour, Block, Brake, Controller, Due, Observation, Policy, ROLLUPS_MAX, Settings, State, TICKS_MAX,
 };
-use common::Draws;
+
+use crate::common::Draws;
 
 fn seen(tick: usize, arrivals: u32, replicas: u32) -> Observation {
     let busy = arrivals.min(replicas);

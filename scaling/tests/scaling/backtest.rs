@@ -1,14 +1,13 @@
 //! The backtest on a small trace that is kept beside the tests, and the controller behind a pipe.
 
-mod common;
-
 use std::fmt::Write;
 
 use bravo_scaling::sim::{Backtest, Jobs, Making, Trace, TraceError, World, backtest, clairvoyant, simulate, svg};
 use bravo_scaling::{Observation, Past, Settings, serve};
-use common::Draws;
 
-const SMALL: &str = include_str!("data/small.csv");
+use crate::common::Draws;
+
+const SMALL: &str = include_str!("../data/small.csv");
 
 /// Two days of minutes: a wave by the hour, and a burst by the clock at every second half hour or so.
 fn recipe() -> String {

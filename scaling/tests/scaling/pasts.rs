@@ -1,10 +1,9 @@
 //! Pasts that are carried away and come back, on virtual time.
 
-mod common;
-
 use bravo_scaling::sim::{Backtest, Making, Trace, backtest};
 use bravo_scaling::{Controller, History, Observation, Past, ROLLUPS_MAX, Settings, State, TICKS_MAX};
-use common::Draws;
+
+use crate::common::Draws;
 
 const TICK_S: f64 = 15.0;
 

@@ -1,10 +1,9 @@
 //! Rhythms and seasons are found, and upper quantiles are what they say.
 
-mod common;
-
 use bravo_scaling::forecast::{refit, seasons_of};
 use bravo_scaling::{Controller, History, Observation, Settings};
-use common::Draws;
+
+use crate::common::Draws;
 
 const DAY: usize = 288;
 
