@@ -20,7 +20,18 @@ step cargo test --workspace "$@"
 step python3 tests/promises
 step env BRAVO_BIN="${CARGO_TARGET_DIR:-target}/debug" scripts/docs.sh
 step python3 tests/released/data.py check "${CARGO_TARGET_DIR:-target}/debug/bravod"
-step tests/openapi.sh
+
+# The suites that follow leave a core idle, which these two get. They are a group of processes that ends with this script.
+beside_log=${CARGO_TARGET_DIR:-target}/beside.log
+set -m
+(
+    step tests/openapi.sh
+    step scripts/package/test.sh
+) < /dev/null > "$beside_log" 2>&1 &
+beside=$!
+set +m
+trap 'kill -- "-$beside" 2> /dev/null || true' EXIT
+
 step python3 tests/top.py
 step client/python/test.sh
 if command -v npm > /dev/null; then
@@ -29,8 +40,14 @@ else
     echo "client/typescript is left out: it needs Node 20 with npm, from nodejs.org"
 fi
 step tests/agents/test.sh
-step daemon/gateway/dashboard/test.sh
 step python3 deploy/tests
-step scripts/package/test.sh
+
+status=0
+wait "$beside" || status=$?
+trap - EXIT
+cat "$beside_log"
+[ "$status" = 0 ]
+
+step daemon/gateway/dashboard/test.sh
 # Last, since it waits for cargo's folder while .ci/aside has that.
 step tests/released/library.sh f5e4d7a
