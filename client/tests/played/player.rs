@@ -328,11 +328,17 @@ fn compare(expected: &Value, found: &Value) -> Result<(), String> {
 /// Why a script is not answered as it says, if it is not.
 async fn wrong(client: &Client, memory: Option<&TestCluster>, name: &str, script: &[Value]) -> Option<String> {
     // A script with times expects calls to come before they are over. On a busy machine they may not, so it has more tries.
-    let tries = if script.iter().any(|call| call.get("pass_ms").is_some()) { TRIES } else { 1 };
+    let is_timed = script.iter().any(|call| call.get("pass_ms").is_some());
     let mut errors = Vec::new();
-    for _ in 0..tries {
+    for _ in 0..TRIES {
         let mut player = Player { client, memory, jobs: HashMap::new(), leases: HashMap::new() };
-        errors.push(player.play(script).await.err()?);
+        let error = player.play(script).await.err()?;
+        // A new cluster spreads its leaders, and watchers are told so. The scripts say what they get under one leader.
+        let has_new_leader = memory.is_none() && error.contains(r#"["missed",{}]"#);
+        errors.push(error);
+        if !is_timed && !has_new_leader {
+            break;
+        }
     }
     Some(format!("{name}: {}", errors.join("; ")))
 }
