@@ -4,12 +4,15 @@
 //! entry) means the same on every node: a watcher that comes back to another node goes on where it
 //! was. While nobody watches at any node, nothing is noted.
 
-use std::collections::VecDeque;
+mod latest;
+
 use std::time::{Duration, Instant};
 
 use bravo_model::happened::Happened;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+
+use self::latest::Latest;
 
 /// Events that are kept for watchers that are slow, or come back.
 const KEPT_MAX: usize = 20_000;
@@ -40,9 +43,7 @@ pub struct Feed {
 }
 
 struct Kept {
-    /// The number of the first event that is kept; numbers are this node's own.
-    first: u64,
-    events: VecDeque<Noted>,
+    events: Latest,
     /// By partition: the last place that was not noted, or is not kept any more.
     lost: Vec<Place>,
     /// By partition: the last place that there was.
@@ -56,8 +57,7 @@ impl Feed {
     /// A feed of so many partitions.
     pub fn new(partitions: u16) -> Self {
         let kept = Kept {
-            first: 0,
-            events: VecDeque::new(),
+            events: Latest::default(),
             lost: vec![(0, 0); partitions.into()],
             last: vec![(0, 0); partitions.into()],
             watchers: 0,
@@ -100,10 +100,9 @@ impl Feed {
         if usize::from(partition) >= kept.last.len() {
             return;
         }
-        kept.first += kept.events.len() as u64 + 1;
-        kept.events.clear();
+        kept.events.leave_gap();
         kept.lost = kept.last.clone();
-        let first = kept.first;
+        let first = kept.events.first();
         drop(kept);
         self.pass_over(partition, index);
         self.grew.send_replace(first);
@@ -123,21 +122,18 @@ impl Feed {
             return;
         }
         let mut kept = self.kept.lock();
-        for (place, happened) in (1..).zip(happened) {
-            if let Some(last) = kept.last.get_mut(usize::from(partition)) {
-                *last = (index, place);
-            }
-            kept.events.push_back(Noted { partition, place: (index, place), happened });
+        let Kept { events, lost, last, .. } = &mut *kept;
+        if let Some(last) = last.get_mut(usize::from(partition)) {
+            *last = (index, happened.len() as u32);
         }
-        while kept.events.len() > KEPT_MAX {
-            let Some(gone) = kept.events.pop_front() else { break };
-            kept.first += 1;
-            if let Some(lost) = kept.lost.get_mut(usize::from(gone.partition)) {
+        events.add(partition, index, happened);
+        events.keep_last(KEPT_MAX, |partition, gone| {
+            if let Some(lost) = lost.get_mut(usize::from(partition)) {
                 // Entries of which nothing was noted may be lost up to a later place already.
-                *lost = (*lost).max(gone.place);
+                *lost = (*lost).max(gone);
             }
-        }
-        let end = kept.first + kept.events.len() as u64;
+        });
+        let end = events.end();
         drop(kept);
         self.grew.send_replace(end);
     }
@@ -146,7 +142,7 @@ impl Feed {
     pub fn watch(self: &std::sync::Arc<Self>, after: Option<Vec<Place>>) -> Watcher {
         let mut kept = self.kept.lock();
         kept.watchers += 1;
-        let next = if after.is_some() { kept.first } else { kept.first + kept.events.len() as u64 };
+        let next = if after.is_some() { kept.events.first() } else { kept.events.end() };
         let missed = after.as_ref().is_some_and(|after| after.iter().zip(&kept.lost).any(|(after, lost)| lost > after));
         let mut places = after.clone().unwrap_or_else(|| kept.last.clone());
         if missed {
@@ -205,13 +201,12 @@ impl Watcher {
 
     fn take(&mut self, max: usize) -> Vec<Noted> {
         let kept = self.feed.kept.lock();
-        if self.next < kept.first {
-            self.next = kept.first;
+        if self.next < kept.events.first() {
+            self.next = kept.events.first();
             self.missed = true;
             go_past(&mut self.places, &kept.lost);
         }
-        let from = usize::try_from(self.next - kept.first).unwrap_or(usize::MAX);
-        let taken: Vec<Noted> = kept.events.iter().skip(from).take(max).cloned().collect();
+        let taken: Vec<Noted> = kept.events.since(self.next).take(max).collect();
         self.next += taken.len() as u64;
         let Some(after) = &self.after else { return taken };
         let is_new = |noted: &Noted| after.get(usize::from(noted.partition)).is_none_or(|after| noted.place > *after);
@@ -241,7 +236,7 @@ mod tests {
 
     use super::*;
 
-    fn event(seq: u64) -> Happened {
+    pub(super) fn event(seq: u64) -> Happened {
         let name = Name::parse("name", "x").unwrap();
         Happened::Job(JobEvent {
             seq,
