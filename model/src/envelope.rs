@@ -48,6 +48,16 @@ const ENVELOPE_RULES: u8 = 3;
 const ENVELOPE_ALIKE: u8 = 4;
 
 impl Command {
+    /// Enough for most envelopes of it, since a buffer that grows copies the payloads again.
+    fn likely_bytes(&self) -> usize {
+        let of_job = |job: &NewJob| job.payload.bytes.len() + job.metadata.len() + job.queue.as_str().len() + 40;
+        128 + match self {
+            Self::Enqueue(jobs) => jobs.iter().map(of_job).sum(),
+            Self::Ack(acks) => acks.iter().map(|ack| ack.result.as_ref().map_or(0, |it| it.bytes.len()) + 16).sum(),
+            _ => 0,
+        }
+    }
+
     /// The rules that its content needs, beside those of its number.
     fn needs(&self) -> u32 {
         let is_kept = |job: &NewJob| job.unique_for_ms == Some(UNIQUE_WHILE_KEPT);
@@ -81,7 +91,10 @@ impl Envelope {
     pub fn encode(&self) -> Bytes {
         let rest = (&self.idempotency, &self.command);
         let needs = self.command.needs();
-        let mut begun = if needs > rules::OLDEST { vec![ENVELOPE_RULES, needs as u8] } else { Vec::new() };
+        let mut begun = Vec::with_capacity(self.command.likely_bytes());
+        if needs > rules::OLDEST {
+            begun.extend([ENVELOPE_RULES, needs as u8]);
+        }
         let encoded = match &self.scope {
             None => {
                 begun.push(ENVELOPE_VERSION);
@@ -106,8 +119,7 @@ impl Envelope {
         if !fits || !(2..=limits::ENQUEUE_JOBS_MAX).contains(&jobs.len()) {
             return None;
         }
-        // Enough for most, since a buffer that grows copies the payloads again.
-        let mut bytes = Vec::with_capacity(jobs.iter().map(|job| job.payload.bytes.len() + 16).sum::<usize>() + 512);
+        let mut bytes = Vec::with_capacity(self.command.likely_bytes());
         encoding::append(&mut bytes, &(ENVELOPE_ALIKE, &self.scope, &self.idempotency)).ok()?;
         alike::append(&mut bytes, jobs).ok().map(|()| bytes.into())
     }

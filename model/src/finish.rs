@@ -17,7 +17,7 @@ pub(crate) const LEASE_EXPIRED: &str = "lease_expired";
 
 impl State<'_> {
     /// Ends a job as succeeded, dead or cancelled.
-    pub(crate) fn finish(&mut self, old: &Job, mut new: Job, state: JobState) {
+    pub(crate) fn finish(&mut self, old: &Job, mut new: Box<Job>, state: JobState) {
         let now = self.now();
         let config = &self.queue(old.keeping.queue_number).def.config;
         let (retention_ms, dead_letter) = (config.retention_ms, config.dead_letter.clone());
@@ -51,7 +51,7 @@ impl State<'_> {
                 _ if job.queue == *queue => return false,
                 None => return true,
                 Some(origin) => match self.job(origin) {
-                    Some(origin) => job = origin,
+                    Some(origin) => job = *origin,
                     None => return false,
                 },
             }
@@ -60,7 +60,7 @@ impl State<'_> {
     }
 
     /// Ends a job as dead.
-    pub(crate) fn die(&mut self, old: &Job, mut new: Job, error: Option<&str>) {
+    pub(crate) fn die(&mut self, old: &Job, mut new: Box<Job>, error: Option<&str>) {
         if let Some(error) = error {
             new.error = Some(error.to_owned());
         }
@@ -69,7 +69,7 @@ impl State<'_> {
 
     /// Ends a lease without success: cancelled if a caller asked for it, dead if that was the last
     /// attempt or it is too late, else waiting until `run_at`.
-    pub(crate) fn fail(&mut self, old: &Job, new: Job, run_at: Time) {
+    pub(crate) fn fail(&mut self, old: &Job, new: Box<Job>, run_at: Time) {
         let late = new.deadline.is_some_and(|deadline| deadline <= self.now());
         if new.cancel_requested && (late || new.attempt >= new.max_attempts || !self.goes_on_cleaning_up(&new)) {
             self.finish(old, new, JobState::Cancelled);

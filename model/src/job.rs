@@ -161,7 +161,7 @@ const TOKEN_PLACES: u64 = 1 << 42;
 impl Job {
     /// A copy that is to take this record's place. The metadata moves to it: sharing would take two atomic operations.
     #[inline(always)]
-    pub(crate) fn successor(&mut self) -> Self {
+    pub(crate) fn successor(self: &mut Box<Self>) -> Box<Self> {
         let metadata = std::mem::take(&mut self.metadata);
         let mut next = self.clone();
         next.metadata = metadata;

@@ -24,10 +24,10 @@ pub(crate) struct Recent {
 
 /// The same job as [`crate::row::decode`] gives. Its metadata keeps a row in memory, so it is not for who keeps many.
 #[inline]
-pub(crate) fn decode(row: &Value, recent: &mut Recent) -> Option<Job> {
+pub(crate) fn decode(row: &Value, recent: &mut Recent) -> Option<Box<Job>> {
     let mut from = Reader { row, rest: row, recent, names: 0 };
-    let job = Job::read(&mut from);
-    debug_assert!(crate::row::decode::<Job>(row).is_none_or(|derived| Some(derived) == job));
+    let job = Job::read(&mut from).map(Box::new);
+    debug_assert!(crate::row::decode::<Box<Job>>(row).is_none_or(|derived| Some(derived) == job));
     if from.rest.is_empty() { job } else { None }
 }
 
@@ -108,29 +108,42 @@ impl Field for bool {
     }
 }
 
+/// The bit of each byte of a number which says that another byte follows.
+const MORE: u64 = u64::from_le_bytes([0x80; 8]);
+
+/// Times take six bytes, and a record has up to seven. So up to eight bytes are handled as one word: their groups of seven bits
+/// are joined, or spread, in pairs.
 impl Field for u64 {
     #[inline(always)]
     fn read(from: &mut Reader<'_>) -> Option<Self> {
-        let mut number = 0;
-        // Nine bytes cannot overflow.
-        for (place, byte) in from.rest.iter().take(9).enumerate() {
-            number |= Self::from(byte & 0x7f) << (7 * place);
-            if *byte < 0x80 {
-                from.rest = &from.rest[place + 1..];
-                return Some(number);
-            }
+        if *from.rest.first()? < 0x80 {
+            return u8::read(from).map(Self::from);
         }
-        from.by_postcard()
+        let word = from.rest.first_chunk().map(|bytes| Self::from_le_bytes(*bytes));
+        let Some(word) = word.filter(|word| word & MORE != MORE) else { return from.by_postcard() };
+        let bits = (!word & MORE).trailing_zeros() + 1;
+        from.rest = &from.rest[bits as usize / 8..];
+        let word = word & (Self::MAX >> (64 - bits));
+        let word = word & 0x007f_007f_007f_007f | (word & 0x7f00_7f00_7f00_7f00) >> 1;
+        let word = word & 0x0000_3fff_0000_3fff | (word & 0x3fff_0000_3fff_0000) >> 2;
+        Some(word & 0x0000_0000_0fff_ffff | (word & 0x0fff_ffff_0000_0000) >> 4)
     }
 
     #[inline(always)]
     fn write(&self, to: &mut Vec<u8>) {
-        let mut number = *self;
-        while number >= 0x80 {
-            to.push(number as u8 | 0x80);
-            number >>= 7;
+        match *self {
+            small @ ..0x80 => to.push(small as u8),
+            word @ 0x80..0x0100_0000_0000_0000 => {
+                let more = word.ilog2() as usize / 7;
+                let word = word & 0x0000_0000_0fff_ffff | (word << 4) & 0x0fff_ffff_0000_0000;
+                let word = word & 0x0000_3fff_0000_3fff | (word << 2) & 0x3fff_0000_3fff_0000;
+                let word = word & 0x007f_007f_007f_007f | (word << 1) & 0x7f00_7f00_7f00_7f00;
+                let end = to.len() + more + 1;
+                to.extend_from_slice(&(word | MORE >> (64 - 8 * more)).to_le_bytes());
+                to.truncate(end);
+            }
+            _ => drop(encoding::append(to, self)),
         }
-        to.push(number as u8);
     }
 }
 
@@ -233,7 +246,7 @@ mod tests {
         let (row, recent) = (encode(&job, &mut Vec::new()), &mut Recent::default());
         for same in [row.clone(), encode(&job, &mut Vec::new())] {
             let read = decode(&same, recent).unwrap();
-            assert_eq!(read, job);
+            assert_eq!(*read, job);
             assert!(row.as_ptr_range().contains(&read.metadata.as_ptr()));
         }
         assert!((0..row.len()).all(|end| decode(&row.slice(..end), recent).is_none()));
@@ -256,11 +269,12 @@ mod tests {
                 error: Some(text.clone()),
                 requirements: [(text.clone(), text.clone())].into(),
                 cancel_requested: is_odd,
+                keeping: Keeping { dead_letter_of: Some(number), ..Keeping::default() },
                 ..Job::new(name(&text), 9)
             };
             let row = encode(&job, &mut Vec::new());
             assert_eq!(row, postcard::to_stdvec(&job).unwrap());
-            assert_eq!(decode(&row, recent), Some(job));
+            assert_eq!(decode(&row, recent), Some(job.into()));
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::Time;
 use crate::command::{Lease, Sticky};
 use crate::limits;
 use crate::row::{self, Lane, PRIORITIES, Stats};
-use crate::table::{self, tag};
+use crate::table;
 use crate::txn::{Key, Read};
 
 /// Where the next job stands.
@@ -345,11 +345,8 @@ pub enum Limits {
 }
 
 /// What a queue has for an asker whose limits let some jobs out; see [`crate::view::offer`].
-pub(crate) fn offer(rows: &(impl Read + ?Sized), lease: &Lease, ready: u64, now: Time) -> Offer {
-    let stats = row::queue_number(rows, &lease.queue)
-        .and_then(|number| Some((number, row::read::<Stats>(rows, &table::by_queue(tag::STATS, number))?)));
-    let Some((number, stats)) = stats else { return Offer::default() };
-    match Picker::new(rows, (number, &stats), None, (lease, &mut Sight::new(1)), now).find() {
+pub(crate) fn offer(rows: &impl Read, (number, stats): (u32, &Stats), lease: &Lease, ready: u64, now: Time) -> Offer {
+    match Picker::new(rows, (number, stats), None, (lease, &mut Sight::new(1)), now).find() {
         Found::Front(Front { lane: 0, .. }) => Offer { ready, front: Some(stats.lane0.vtime), ..Offer::default() },
         Found::Front(Front { lane, .. }) => {
             let lane = row::read::<Lane>(rows, &table::lane(number, lane));

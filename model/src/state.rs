@@ -227,7 +227,8 @@ impl<'a> State<'a> {
         self.txn.put(key, Value::new());
     }
 
-    pub(crate) fn job(&self, seq: u64) -> Option<Job> {
+    /// Boxed, since each function that hands a record on would copy its 544 bytes.
+    pub(crate) fn job(&self, seq: u64) -> Option<Box<Job>> {
         let key = table::by_seq(tag::JOB, seq);
         let value = self.rows().peek(&key)?;
         // The general way reports a row that cannot be read.

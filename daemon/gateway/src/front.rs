@@ -197,7 +197,7 @@ impl Front {
             counted?;
             match found? {
                 Found::Caller(caller) => caller,
-                Found::New(key) => self.app.door.ask(&self.app.cluster, &key).await?,
+                Found::New(key) => Box::pin(self.app.door.ask(&self.app.cluster, &key)).await?,
             }
         };
         let permit = if open { None } else { Some(self.enter()?) };

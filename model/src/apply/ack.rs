@@ -12,6 +12,7 @@ use crate::table::{self, tag};
 
 impl State<'_> {
     pub(super) fn ack(&mut self, acks: Vec<Ack>) -> Answer {
+        self.expect_events(acks.len());
         each(acks, |ack| self.ack_one(ack))
     }
 

@@ -26,6 +26,7 @@ pub(super) enum Plan {
 impl State<'_> {
     pub(super) fn enqueue(&mut self, jobs: Vec<NewJob>) -> Answer {
         let plans = self.check_jobs(&jobs)?;
+        self.expect_events(jobs.len());
         let mut answers: Vec<Enqueued> = Vec::with_capacity(jobs.len());
         for (job, plan) in jobs.into_iter().zip(plans) {
             let answer = match plan {

@@ -115,6 +115,8 @@ impl State<'_> {
             }
             is_first && (front.len() as u64) < batch
         });
+        given.reserve(front.len());
+        self.expect_events(front.len());
         for (key, seq) in front {
             let Some(job) = seq.and_then(|seq| self.job(seq)) else {
                 // A damaged row: nothing can be given for it, and it must not block the front.
@@ -158,7 +160,7 @@ impl State<'_> {
         }
     }
 
-    fn meet(&mut self, mut old: Job, lease: &Lease, budget: &mut Budget, given: &mut Vec<LeasedJob>) -> Met {
+    fn meet(&mut self, mut old: Box<Job>, lease: &Lease, budget: &mut Budget, given: &mut Vec<LeasedJob>) -> Met {
         let now = self.now();
         if old.deadline.is_some_and(|deadline| deadline <= now) {
             self.die(&old, old.clone(), Some(DEADLINE_EXCEEDED));

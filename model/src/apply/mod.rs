@@ -233,7 +233,7 @@ impl State<'_> {
     }
 
     /// The job that a caller names, if it is there for that caller.
-    fn job_asked(&self, seq: u64) -> Option<Job> {
+    fn job_asked(&self, seq: u64) -> Option<Box<Job>> {
         self.job(seq).filter(|job| self.may_touch(&job.project))
     }
 
@@ -249,7 +249,7 @@ impl State<'_> {
 
     /// The job that this token leases now; a lease is over when its end is reached, whether or not
     /// a tick has seen it.
-    fn leased(&mut self, seq: u64, token: u64) -> Result<Job, Code> {
+    fn leased(&mut self, seq: u64, token: u64) -> Result<Box<Job>, Code> {
         let job = self.job_asked(seq).ok_or(Code::NotFound)?;
         let held = job.state == JobState::Leased && job.lease_token == token;
         let running = job.lease_expires_at.is_some_and(|end| end > self.now());

@@ -72,7 +72,7 @@ impl State<'_> {
         let late = old.deadline.is_some_and(|deadline| deadline <= now);
         match old.state {
             JobState::Blocked | JobState::Scheduled | JobState::Ready if late => {
-                self.die(old, old.clone(), Some(DEADLINE_EXCEEDED));
+                self.die(old, Box::new(old.clone()), Some(DEADLINE_EXCEEDED));
             }
             JobState::Scheduled => {
                 let mut new = old.clone();
@@ -88,7 +88,7 @@ impl State<'_> {
     /// A lease that ended by itself: the worker is gone, so the job is ready again at once, without
     /// a backoff. The attempt counts, unless the job got further than ever before.
     fn expire(&mut self, old: &Job, now: Time) {
-        let mut new = old.clone();
+        let mut new = Box::new(old.clone());
         new.error = Some(LEASE_EXPIRED.to_owned());
         if self.rules >= rules::KEPT_PROGRESS && self.got_on(old) || self.journal_grew(old) {
             new.max_attempts = new.max_attempts.saturating_add(1);

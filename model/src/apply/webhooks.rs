@@ -144,6 +144,13 @@ impl State<'_> {
         any
     }
 
+    /// Makes room for so many, since a list that grows copies those before.
+    pub(super) fn expect_events(&mut self, count: usize) {
+        if let Some(all) = &mut self.happened {
+            all.reserve(count);
+        }
+    }
+
     /// Notes what happened for those who watch, and for the webhooks that ask for it.
     pub(crate) fn note(&mut self, happened: Happened) {
         // A delivery that told of deliveries would have no end.

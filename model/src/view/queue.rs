@@ -121,36 +121,37 @@ pub fn deliverable(rows: &impl Read, name: &Name, now: Time) -> u64 {
 
 /// Likewise; and where there is none for the queue's rate alone, when there will be.
 pub fn deliverable_at(rows: &impl Read, name: &Name, now: Time) -> (u64, Option<Time>) {
-    let open = open(rows, name, now.max(super::now(rows)));
+    let Some((number, stats)) = counted(rows, name) else { return (0, None) };
+    let open = open(rows, (number, &stats), now.max(super::now(rows)));
     (open.jobs, open.until)
 }
 
 /// Ready jobs of the queue, by priority; none if its limits let none out at that time.
 pub fn ready_by_priority(rows: &impl Read, name: &Name, now: Time) -> [u64; PRIORITIES] {
-    let stats = row::queue_number(rows, name).and_then(|number| row::read(rows, &table::by_queue(tag::STATS, number)));
-    // Asked first, since it is cheap: whoever looks for jobs asks all partitions, and most have none.
-    match stats.filter(|stats: &Stats| stats.open_all() > 0) {
-        Some(stats) if deliverable(rows, name, now) > 0 => stats.open,
+    match counted(rows, name) {
+        // Asked first, since it is cheap: whoever looks for jobs asks all partitions, and most have none.
+        Some((_, stats)) if stats.open_all() > 0 && deliverable(rows, name, now) > 0 => stats.open,
         _ => [0; PRIORITIES],
     }
 }
 
 /// The priority of the queue's most urgent job, whatever its limits let out.
 pub fn urgency(rows: &impl Read, name: &Name) -> u8 {
-    let stats = row::queue_number(rows, name).and_then(|number| row::read(rows, &table::by_queue(tag::STATS, number)));
-    let highest = stats.and_then(|stats: Stats| stats.open.iter().rposition(|jobs| *jobs > 0));
+    let highest = counted(rows, name).and_then(|(_, stats)| stats.open.iter().rposition(|jobs| *jobs > 0));
     highest.and_then(|priority| u8::try_from(priority).ok()).unwrap_or_default()
 }
 
 /// What the queue has for an asker at a time, which is not before the state's.
 pub fn offer(rows: &impl Read, lease: &Lease, now: Time) -> Offer {
     let now = now.max(super::now(rows));
-    let open = open(rows, &lease.queue, now);
+    let Some((number, stats)) = counted(rows, &lease.queue) else { return Offer::default() };
+    let queue = (number, &stats);
+    let open = open(rows, queue, now);
     let offer = match open.jobs {
         0 => Offer { until: open.until, ..Offer::default() },
-        ready => pick::offer(rows, lease, ready, now),
+        ready => pick::offer(rows, queue, lease, ready, now),
     };
-    let is_held_back = matches!(open.limits, Limits::Here(0)) && pick::offer(rows, lease, 1, now).ready > 0;
+    let is_held_back = matches!(open.limits, Limits::Here(0)) && pick::offer(rows, queue, lease, 1, now).ready > 0;
     Offer { limits: open.limits, is_held_back, ..offer }
 }
 
@@ -169,8 +170,7 @@ pub fn lendable(rows: &impl Read, name: &Name, back: u64, now: Time) -> (u64, Op
 
 /// Leases of a queue that are held here.
 pub fn held(rows: &impl Read, name: &Name) -> u64 {
-    let stats = row::queue_number(rows, name).and_then(|number| row::read(rows, &table::by_queue(tag::STATS, number)));
-    stats.map_or(0, |stats: Stats| stats.count(JobState::Leased))
+    counted(rows, name).map_or(0, |(_, stats)| stats.count(JobState::Leased))
 }
 
 /// Leases of a queue that count here for another partition.
@@ -207,9 +207,13 @@ struct Open {
     limits: Limits,
 }
 
-fn open(rows: &impl Read, name: &Name, now: Time) -> Open {
-    let Some(number) = row::queue_number(rows, name) else { return Open::default() };
-    let Some(stats) = row::read::<Stats>(rows, &table::by_queue(tag::STATS, number)) else { return Open::default() };
+/// The number of a queue, and its counts.
+fn counted(rows: &impl Read, name: &Name) -> Option<(u32, Stats)> {
+    let number = row::queue_number(rows, name)?;
+    Some((number, row::read(rows, &table::by_queue(tag::STATS, number))?))
+}
+
+fn open(rows: &impl Read, (number, stats): (u32, &Stats), now: Time) -> Open {
     if stats.open_all() == 0 {
         return Open::default();
     }
@@ -219,7 +223,7 @@ fn open(rows: &impl Read, name: &Name, now: Time) -> Open {
     if def.paused || super::rests(rows) {
         return Open::default();
     }
-    let (left, until) = left(&def, &stats, free_in_flight(rows, number, &def, &stats), now);
+    let (left, until) = left(&def, stats, free_in_flight(rows, number, &def, stats), now);
     let limits = match left {
         _ if def.borrows() => Limits::Elsewhere,
         u64::MAX => Limits::None,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bravo_common::ids::NodeId;
 use bravo_common::telemetry::events::RequestShed;
 use bravo_model::{Code, Refusal};
+use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::RwLock;
 
@@ -105,8 +106,8 @@ impl Cluster {
             let Some((owner, call)) = owner.upgrade().zip(C::from_request(request)) else {
                 return Box::pin(ready(Response::NotLeader(None)));
             };
-            let answer = answer(owner, from, call);
-            Box::pin(async move { answer.await.map_or_else(Response::from, C::into_response) })
+            // An async block would have room for this future twice.
+            Box::pin(answer(owner, from, call).map(|answer| answer.map_or_else(Response::from, C::into_response)))
         };
         self.handlers.0.write().insert(C::KIND, Arc::new(handler));
     }
@@ -148,7 +149,11 @@ impl Cluster {
             let unreachable = || TransportError::Unreachable { node, detail: "it is not a member".into() };
             let address = self.members.address(node).ok_or_else(unreachable)?;
             let peer = self.transport.peer(node, &address);
-            if peer.is_cut_off() { self.request_by_another(node, request).await } else { peer.request(request).await }
+            if peer.is_cut_off() {
+                Box::pin(self.request_by_another(node, request)).await
+            } else {
+                peer.request(request).await
+            }
         })
     }
 }

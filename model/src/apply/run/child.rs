@@ -46,7 +46,7 @@ impl State<'_> {
         Ok(Reply::Enqueued(answers))
     }
 
-    pub(super) fn held_parent(&mut self, seq: u64, token: u64) -> Result<Job, Refusal> {
+    pub(super) fn held_parent(&mut self, seq: u64, token: u64) -> Result<Box<Job>, Refusal> {
         self.leased(seq, token).map_err(|code| Refusal::new(code, "the run is not held under this lease"))
     }
 

@@ -246,7 +246,7 @@ impl State<'_> {
         if let Some(progress @ Some(_)) = last.filter(|last| last.seq != seq).map(|last| last.progress)
             && let Some(new) = self.job(seq)
         {
-            self.transition(Some(&new), Some(&Job { progress, ..new.clone() }));
+            self.transition(Some(&new), Some(&Job { progress, ..Job::clone(&new) }));
         }
         self.put(table::by_seq(tag::TASK_OF_JOB, seq), &at);
         Ok(seq)

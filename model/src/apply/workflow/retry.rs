@@ -145,7 +145,7 @@ impl State<'_> {
         if let Some(old) = task.job.and_then(|seq| self.job(seq))
             && old.state == JobState::Dead
         {
-            self.transition(Some(&old), Some(&Job { state: JobState::Cancelled, ..old.clone() }));
+            self.transition(Some(&old), Some(&Job { state: JobState::Cancelled, ..Job::clone(&old) }));
         }
     }
 
