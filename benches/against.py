@@ -3,16 +3,17 @@
 python3 benches/against.py FOLDER_OF_PROGRAMS OTHER_BRAVOD [--rounds N] [--seconds N] [--only LOAD ...] [--port N]
 
 The load comes from the folder's `bravo` for both. Ratios are taken within each round, since a machine's speed changes.
+Turns are short (turns.py), except at a fixed rate: its calls would come in bursts after each stop.
 """
 
 import argparse
-import json
 import statistics
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
 from cluster import Cluster
+from turns import PATIENT, take_turns
 
 LOADS = {
     "batches": "--batch 64",
@@ -20,31 +21,26 @@ LOADS = {
     "rest": "--batch 1 --transport rest",
     "rate": "--mode mixed --rate 1000 --workers 8",
 }
+FIGURES = ("jobs/s", "CPU-s per 100,000", "most memory of a node, MiB")
 
 
-def measure(programs: Path, load: str, args: argparse.Namespace) -> dict[str, float]:
+def measure(builds: list[Path], options: list[str], args: argparse.Namespace) -> dict[Path, tuple[float, ...]]:
+    if "--rate" in options and len(builds) > 1:
+        return {programs: measure([programs], options, args)[programs] for programs in builds}
     with ExitStack() as stack:
-        cluster = Cluster(programs, args.port, 3, stack)
-        pids = ",".join(str(node.pid) for node in cluster.nodes.values())
-        options = ["--output", "json", "--daemon-pids", pids, "--seconds", args.seconds, "--warmup", 1]
-        report = json.loads(cluster.bravo("bench", *options, *LOADS[load].split()))
-        if report["errors"]:
-            raise SystemExit(f"calls failed: {report['errors']}")
-        return {
-            "jobs/s": report["finished_per_second"],
-            "CPU-s per 100,000": report["daemon_cpu_seconds_per_100k_jobs"],
-            "most memory of a node, MiB": cluster.memory_mib(),
-        }
+        clusters = [Cluster(programs, args.port + 100 * n, 3, stack, PATIENT) for n, programs in enumerate(builds)]
+        speeds = take_turns(dict.fromkeys(clusters, options), args.seconds)
+        return {cluster.programs: (*speed, cluster.memory_mib()) for cluster, speed in speeds.items()}
 
 
 def compare(own: Path, other: Path, load: str, args: argparse.Namespace) -> None:
-    orders = [(own, other) if turn % 2 else (other, own) for turn in range(args.rounds)]
-    rounds = [{programs: measure(programs, load, args) for programs in order} for order in orders]
-    for figure in rounds[0][own]:
+    orders = [[own, other] if turn % 2 else [other, own] for turn in range(args.rounds)]
+    rounds = [measure(order, LOADS[load].split(), args) for order in orders]
+    for figure, name in enumerate(FIGURES):
         this, that = (statistics.median(found[programs][figure] for found in rounds) for programs in (own, other))
         ratios = [found[own][figure] / found[other][figure] for found in rounds]
         ratio = f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
-        print(f"{load}, {figure}: {this:.1f} against {that:.1f}, ratio {ratio}", flush=True)
+        print(f"{load}, {name}: {this:.1f} against {that:.1f}, ratio {ratio}", flush=True)
 
 
 def main() -> None:

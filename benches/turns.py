@@ -66,7 +66,8 @@ def take_turns(options: dict[Cluster, list[str]], seconds: int) -> dict[Cluster,
                 break
             load.send(signal.SIGCONT)
             time.sleep(max(0, began + turn * TURN_SECONDS - time.monotonic()))
-            load.send(signal.SIGSTOP)
+            if len(loads) > 1:
+                load.send(signal.SIGSTOP)
         return {cluster: load.speed() for cluster, load in loads.items()}
 
 
