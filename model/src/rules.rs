@@ -13,6 +13,7 @@
 //! | 5 | attributes to search by, metadata of workflows, bulk actions; children are in their parent's trace; events that scaling expects; schedules remember their runs and start more when asked; workflows are retried from a task |
 //! | 6 | runs clean up when their workflow stops them, and go on when it is retried; workflows of schedules have metadata; projects are placed on partitions |
 //! | 7 | long answers under idempotency keys lie in the order of their time; the log has once what the jobs of an enqueue share |
+//! | 8 | no other rows; the files of snapshots may have bundles |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -25,7 +26,7 @@ use crate::table;
 use crate::txn::Read;
 
 /// The first version of bravod that knows each of the rules, from 1 on.
-const VERSIONS: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
+const VERSIONS: [&str; 8] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"];
 
 /// The oldest rules that this build still applies.
 pub const OLDEST: u32 = 1;
@@ -64,6 +65,9 @@ pub const SCHEDULED_METADATA: u32 = 6;
 pub(crate) const ANSWERS_APART: u32 = 7;
 /// From these rules on the log may have once what the jobs of an enqueue share.
 pub(crate) const ALIKE_JOBS: u32 = 7;
+
+/// From these rules on no node goes back to a version that cannot open snapshots with bundles.
+pub const BUNDLES: u32 = 8;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

@@ -1,18 +1,20 @@
 //! A snapshot on disk.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::io::{self, BufReader, Cursor, Read};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufReader, Read};
 use std::path::Path;
 use std::sync::Arc;
 
 use bravo_model::Key;
 
+use super::bundle::Unfolded;
 use super::error::SnapshotError;
 use super::format::{self, Header, TRAILER_BYTES, Trailer};
 use super::name::SnapshotName;
-use super::piece::{Piece, Record};
+use super::piece::Piece;
+use super::record::InFile;
 use super::rows::SnapshotRows;
-use super::source::{Extent, Source};
+use super::source::Source;
 use super::temp::{self, Temp};
 
 /// A snapshot up to this size is checked whole when it is opened.
@@ -105,7 +107,7 @@ impl SnapshotFile {
 
     /// Reads all pieces and compares their hashes.
     pub fn verify(&self) -> Result<(), SnapshotError> {
-        self.pieces.iter().try_for_each(Piece::verify)
+        Unfolded::new(self.pieces.clone(), 0).try_for_each(|piece| piece?.verify())
     }
 
     /// Whether [`Self::open`] leaves it to [`Self::scrub`] to read the pieces.
@@ -117,7 +119,12 @@ impl SnapshotFile {
     /// unless these were the last.
     pub fn scrub(&self, from: &Key, bytes: u64) -> Result<Option<Key>, SnapshotError> {
         let mut read = 0;
-        for piece in &self.pieces[self.pieces.partition_point(|piece| piece.first < *from)..] {
+        let line = self.pieces.partition_point(|piece| piece.first <= *from).saturating_sub(1);
+        for piece in Unfolded::new(self.pieces.clone(), line) {
+            let piece = piece?;
+            if piece.first < *from {
+                continue;
+            }
             if read >= bytes {
                 return Ok(Some(piece.first));
             }
@@ -139,26 +146,7 @@ impl SnapshotFile {
         SnapshotRows::new(self.pieces.clone())
     }
 
-    /// All of it as one file that leans on no other, for another node.
-    pub fn whole(&self) -> Result<impl Read + Send + use<>, SnapshotError> {
-        let header = format::header(&self.meta);
-        let mut at = header.len() as u64;
-        let index_at = at + self.row_bytes();
-        let records = self.pieces.iter().map(|piece| {
-            let offset = at;
-            at += piece.body.bytes;
-            Record { file: None, offset, ..piece.record() }
-        });
-        let mut end = Vec::new();
-        format::write_ending(&header, records, index_at, self.path(), |bytes| {
-            end.extend_from_slice(bytes);
-            Ok(())
-        })?;
-        let bodies = self.pieces.iter().map(|piece| piece.body.clone()).collect();
-        Ok(Cursor::new(header).chain(Bodies(bodies)).chain(Cursor::new(end)))
-    }
-
-    /// The first key of each piece, in order.
+    /// The first key of each line of the index, in order.
     pub fn first_keys(&self) -> impl Iterator<Item = Key> + '_ {
         self.pieces.iter().map(|piece| piece.first)
     }
@@ -185,7 +173,7 @@ impl SnapshotFile {
 
     /// Bytes of its rows, in whatever files they lie: what it takes elsewhere, but for a little around them.
     pub fn row_bytes(&self) -> u64 {
-        self.pieces.iter().map(|piece| piece.body.bytes).sum()
+        self.pieces.iter().map(Piece::row_bytes).sum()
     }
 
     /// Whether there are no rows in it.
@@ -200,23 +188,7 @@ impl SnapshotFile {
 
     /// The snapshots in whose files its rows lie.
     pub(super) fn leans_on(&self) -> BTreeSet<SnapshotName> {
-        let runs = self.pieces.chunk_by(|one, next| Arc::ptr_eq(&one.body.source, &next.body.source));
-        runs.map(|run| run[0].body.source.name).collect()
-    }
-}
-
-/// The bytes of many pieces, one after the other.
-struct Bodies(VecDeque<Extent>);
-
-impl Read for Bodies {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while let Some(body) = self.0.front_mut() {
-            match body.read(buffer)? {
-                0 if !buffer.is_empty() => self.0.pop_front(),
-                read => return Ok(read),
-            };
-        }
-        Ok(0)
+        self.pieces.iter().flat_map(Piece::uses).map(|(source, _)| source.name).collect()
     }
 }
 
@@ -246,7 +218,7 @@ fn whole(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Piece, 
     if all.finalize() != trailer.hash {
         return Err(SnapshotError::damaged(&own.path, "checksum mismatch"));
     }
-    Ok(Piece { first: Key::LOWEST, rows: trailer.index, body, hash: *alone.finalize().as_bytes() })
+    Ok(Piece { first: Key::LOWEST, rows: trailer.index, body, hash: *alone.finalize().as_bytes(), bundle: None })
 }
 
 fn pieces(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Vec<Piece>, SnapshotError> {
@@ -259,26 +231,20 @@ fn pieces(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Vec<Pi
     if format::ending_hash(&header.bytes, end) != hash {
         return Err(damaged("checksum mismatch"));
     }
-    let records = format::read_index(&end[..(trailer.bytes - trailer.index) as usize], &own.path)?;
+    let unreadable = |error: postcard::Error| damaged(&error.to_string());
+    let lines =
+        format::read_index(header.version, &end[..(trailer.bytes - trailer.index) as usize]).map_err(unreadable)?;
     let mut sources = BTreeMap::new();
-    let mut pieces = Vec::with_capacity(records.len());
-    for record in records {
-        let source = match record.file {
-            None => own.clone(),
-            Some(name) => beside(own, name, &mut sources)?,
-        };
-        let body = source.extent(record.offset, record.bytes);
-        pieces.push(Piece { first: Key::new(record.first), rows: record.rows, body, hash: record.hash });
-    }
-    Ok(pieces)
+    lines.map(|line| Piece::of_line(line.map_err(unreadable)?, |file| source_of(own, file, &mut sources))).collect()
 }
 
-/// The file of an earlier snapshot, opened once.
-fn beside(
-    own: &Source,
-    name: SnapshotName,
+/// The file that the index of `own` means. That of an earlier snapshot is opened unless `sources` has it.
+pub(super) fn source_of(
+    own: &Arc<Source>,
+    file: InFile,
     sources: &mut BTreeMap<SnapshotName, Arc<Source>>,
 ) -> Result<Arc<Source>, SnapshotError> {
+    let Some(name) = file else { return Ok(own.clone()) };
     if let Some(source) = sources.get(&name) {
         return Ok(source.clone());
     }

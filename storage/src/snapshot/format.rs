@@ -3,13 +3,15 @@
 use std::io::{self, Read};
 use std::path::Path;
 
-use bravo_model::Key;
+use serde::Serialize;
 
 use super::error::SnapshotError;
-use super::piece::Record;
+use super::record::{Line, Record};
 
-/// What is written.
-pub(super) const VERSION: u32 = 2;
+/// The index may have bundles.
+pub(super) const VERSION: u32 = 3;
+/// The index names each piece. Other nodes get this.
+pub(super) const VERSION_FLAT: u32 = 2;
 /// One stream of all rows, and no index. Still read.
 pub(super) const VERSION_WHOLE: u32 = 1;
 const MAGIC: &[u8; 8] = b"BRAVOSNP";
@@ -22,10 +24,10 @@ const HASH_BYTES: usize = 32;
 pub(super) const TRAILER_BYTES: usize = 24 + HASH_BYTES;
 
 /// A header for this meta.
-pub(super) fn header(meta: &[u8]) -> Vec<u8> {
+pub(super) fn header(version: u32, meta: &[u8]) -> Vec<u8> {
     let mut header = Vec::with_capacity(meta.len() + 20);
     header.extend_from_slice(MAGIC);
-    header.extend_from_slice(&VERSION.to_le_bytes());
+    header.extend_from_slice(&version.to_le_bytes());
     header.extend_from_slice(&(meta.len() as u32).to_le_bytes());
     header.extend_from_slice(meta);
     let crc = crc32c::crc32c(&header);
@@ -107,31 +109,33 @@ impl Trailer {
     }
 }
 
-/// Hands `put` the end of a snapshot, part by part: the index of these pieces, which come in key order, from byte `at` on; and a
-/// trailer whose hash covers header, index and itself. Pieces have hashes of their own.
-pub(super) fn write_ending<'a>(
+/// The end of a snapshot, part by part: an index of `count` lines, which come in key order, from byte `at` on; and a trailer
+/// whose hash covers header, index and itself. Pieces have hashes of their own.
+pub(super) fn ending<T: Serialize, I: Iterator<Item = io::Result<T>>>(
     header: &[u8],
-    records: impl ExactSizeIterator<Item = Record<'a>>,
+    (count, mut lines): (usize, I),
     at: u64,
-    path: &Path,
-    mut put: impl FnMut(&[u8]) -> Result<(), SnapshotError>,
-) -> Result<(), SnapshotError> {
-    let failed = |error| SnapshotError::io("describe", path)(io::Error::other(error));
-    let (mut hasher, mut end) = (blake3::Hasher::new(), at);
+) -> impl Iterator<Item = io::Result<Vec<u8>>> + use<T, I> {
+    let (mut hasher, mut end, mut is_over) = (blake3::Hasher::new(), at, false);
     hasher.update(header);
-    let mut part = postcard::to_stdvec(&records.len()).map_err(failed)?;
-    for record in records {
-        postcard::to_io(&record, &mut part).map_err(failed)?;
-        if part.len() >= INDEX_PART_BYTES {
-            hasher.update(&part);
-            put(&part)?;
-            end += part.len() as u64;
-            part.clear();
+    let mut next = move || {
+        if std::mem::replace(&mut is_over, true) {
+            return Ok(None);
         }
-    }
-    part.extend(Trailer::hashed_part(at, end + part.len() as u64));
-    part.extend(hasher.update(&part).finalize().as_bytes());
-    put(&part)
+        let mut part = if end == at { postcard::to_stdvec(&count).map_err(io::Error::other)? } else { Vec::new() };
+        for line in lines.by_ref() {
+            postcard::to_io(&line?, &mut part).map_err(io::Error::other)?;
+            if part.len() >= INDEX_PART_BYTES {
+                hasher.update(&part);
+                (end, is_over) = (end + part.len() as u64, false);
+                return Ok(Some(part));
+            }
+        }
+        part.extend(Trailer::hashed_part(at, end + part.len() as u64));
+        part.extend(hasher.update(&part).finalize().as_bytes());
+        Ok(Some(part))
+    };
+    std::iter::from_fn(move || next().transpose())
 }
 
 /// The hash over a header, and over index and trailer without the hash.
@@ -139,14 +143,15 @@ pub(super) fn ending_hash(header: &[u8], end: &[u8]) -> [u8; HASH_BYTES] {
     *blake3::Hasher::new().update(header).update(end).finalize().as_bytes()
 }
 
-/// Reads an index.
-pub(super) fn read_index<'a>(index: &'a [u8], path: &Path) -> Result<Vec<Record<'a>>, SnapshotError> {
-    let records: Vec<Record<'a>> =
-        postcard::from_bytes(index).map_err(|error| SnapshotError::damaged(path, error.to_string()))?;
-    if records.iter().any(|record| record.first.len() > Key::BYTES_MAX) {
-        return Err(SnapshotError::damaged(path, "a key is too long"));
-    }
-    Ok(records)
+/// The lines of an index of that version.
+pub(super) fn read_index(version: u32, index: &[u8]) -> postcard::Result<impl Iterator<Item = postcard::Result<Line>>> {
+    let (count, mut rest) = postcard::take_from_bytes::<usize>(index)?;
+    Ok((0..count).map(move |_| {
+        let (record, bundled): (Record, _);
+        (record, rest) = postcard::take_from_bytes(rest)?;
+        (bundled, rest) = if version == VERSION_FLAT { (None, rest) } else { postcard::take_from_bytes(rest)? };
+        Ok((record, bundled))
+    }))
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
@@ -169,16 +174,12 @@ mod tests {
                 offset: n.into(),
                 bytes: 1,
                 rows: 2,
-                first: b"key",
+                first: bravo_model::Key::new(b"key"),
                 hash: [3; 32],
             })
         };
-        let (path, mut parts) = (Path::new("file"), Vec::new());
-        let put = |part: &[u8]| {
-            parts.push(part.to_vec());
-            Ok(())
-        };
-        write_ending(b"header", records(), 100, path, put).unwrap();
+        let path = Path::new("file");
+        let parts: Vec<_> = ending(b"header", (5_000, records().map(Ok)), 100).map(Result::unwrap).collect();
         assert!(parts.len() > 2);
         let end = parts.concat();
         let (index, trailer) = end.split_at(end.len() - TRAILER_BYTES);

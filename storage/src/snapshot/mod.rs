@@ -4,7 +4,8 @@
 //!   snapshot/<group>/<index>-<term>.snap
 //!   header   magic, version, length of meta, meta, crc32c of the header
 //!   pieces   neighbouring rows, a zstd frame each: key length u8, key, value length u32, value
-//!   index    all pieces of the state in key order: in whose file, where, rows, first key, blake3
+//!   lists    of bundles, a frame each: the index lines of up to 128 neighbouring pieces
+//!   index    pieces and bundles in key order: in whose file, where, rows, first key, blake3; a bundle's members and files
 //!   trailer  magic, where the index begins u64, bytes before the trailer u64, blake3 of header, index and trailer
 //! ```
 //!
@@ -18,16 +19,21 @@
 //! behind the newest snapshot, so a damaged newest one is an error: an older one would silently lose
 //! what came between.
 
+mod bundle;
+mod draft;
 mod error;
 mod file;
 mod format;
+mod frames;
 mod name;
 mod piece;
 mod receiver;
+mod record;
 mod rows;
 mod saved;
 mod source;
 mod temp;
+mod whole;
 mod writer;
 
 #[cfg(test)]

@@ -1,13 +1,16 @@
 //! Pieces: neighbouring rows, compressed together. They are what a snapshot shares with the ones before it.
 
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Read};
+use std::ops::Range;
+use std::sync::Arc;
 
 use bravo_model::Key;
-use serde::{Deserialize, Serialize};
 
+use super::bundle::Bundle;
 use super::error::SnapshotError;
-use super::name::SnapshotName;
-use super::source::Extent;
+use super::record::{Bundled, InFile, Line, Record};
+use super::source::{Extent, Source};
+use crate::state::Page;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -20,34 +23,68 @@ pub(super) struct Piece {
     pub(super) body: Extent,
     /// BLAKE3 of the frame.
     pub(super) hash: [u8; 32],
-}
-
-/// A piece as the index of a snapshot has it.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Record<'a> {
-    /// The snapshot whose file it lies in, unless it is this one's.
-    pub(super) file: Option<SnapshotName>,
-    pub(super) offset: u64,
-    pub(super) bytes: u64,
-    pub(super) rows: u64,
-    pub(super) first: &'a [u8],
-    pub(super) hash: [u8; 32],
+    /// If there is one, the frame is the list of other pieces, which have the rows.
+    pub(super) bundle: Option<Arc<Bundle>>,
 }
 
 impl Piece {
-    /// How the index of another snapshot has this piece.
-    pub(super) fn record(&self) -> Record<'_> {
-        Record {
-            file: Some(self.body.source.name),
-            offset: self.body.offset,
-            bytes: self.body.bytes,
-            rows: self.rows,
-            first: self.first.as_slice(),
-            hash: self.hash,
+    /// What a line of an index describes, in the files that `open` gives.
+    pub(super) fn of_line(
+        (record, bundled): Line,
+        mut open: impl FnMut(InFile) -> Result<Arc<Source>, SnapshotError>,
+    ) -> Result<Self, SnapshotError> {
+        let body = open(record.file)?.extent(record.offset, record.bytes);
+        let mut piece = Self { first: record.first, rows: record.rows, body, hash: record.hash, bundle: None };
+        if let Some(Bundled { members, files }) = bundled {
+            let used = |(file, bytes)| open(file).map(|source| (source.clone(), source.bytes.min(bytes)));
+            piece.bundle =
+                Some(Arc::new(Bundle { members, files: files.into_iter().map(used).collect::<Result<_, _>>()? }));
         }
+        Ok(piece)
     }
 
-    /// An error unless its bytes are what was written.
+    /// How the file of another snapshot names its frame.
+    pub(super) fn record(&self) -> Record {
+        let Self { first, rows, hash, ref body, .. } = *self;
+        Record { file: Some(body.source.name), offset: body.offset, bytes: body.bytes, rows, first, hash }
+    }
+
+    /// How the index of another snapshot has it.
+    pub(super) fn line(&self) -> Line {
+        let bundled = self.bundle.as_ref().map(|bundle| Bundled {
+            members: bundle.members,
+            files: bundle.files.iter().map(|(source, bytes)| (Some(source.name), *bytes)).collect(),
+        });
+        (self.record(), bundled)
+    }
+
+    /// The files that it needs, and how many bytes of each. A file may come twice.
+    pub(super) fn uses(&self) -> impl Iterator<Item = (&Arc<Source>, u64)> {
+        let members = self.bundle.iter().flat_map(|bundle| &bundle.files).map(|(source, bytes)| (source, *bytes));
+        std::iter::once((&self.body.source, self.body.bytes)).chain(members)
+    }
+
+    /// What its rows take on disk.
+    pub(super) fn row_bytes(&self) -> u64 {
+        self.bundle.as_ref().map_or(self.body.bytes, |bundle| bundle.files.iter().map(|(_, bytes)| bytes).sum())
+    }
+
+    /// The rows of its frame.
+    pub(super) fn page(&self) -> Result<Page, SnapshotError> {
+        let mut frame = vec![0; self.body.bytes as usize];
+        self.body.clone().read_exact(&mut frame).map_err(SnapshotError::io("read", &self.body.source.path))?;
+        if blake3::hash(&frame) != self.hash {
+            return Err(self.damaged("checksum mismatch"));
+        }
+        let raw = decompress(&frame).map_err(|error| self.damaged(error.to_string()))?;
+        let (keys, values) = split(&raw).ok_or_else(|| self.damaged("a piece ends inside a row"))?;
+        if keys.first() != Some(&self.first) || !keys.is_sorted() {
+            return Err(self.damaged("its rows are out of order"));
+        }
+        Ok(Page::of_rows(raw, &keys, values))
+    }
+
+    /// An error unless its frame is what was written.
     pub(super) fn verify(&self) -> Result<(), SnapshotError> {
         let mut hasher = blake3::Hasher::new();
         let mut body = BufReader::with_capacity(BUFFER_BYTES, self.body.clone());
@@ -59,4 +96,22 @@ impl Piece {
     pub(super) fn damaged(&self, reason: impl Into<String>) -> SnapshotError {
         SnapshotError::damaged(&self.body.source.path, reason)
     }
+}
+
+fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
+    let length = zstd::zstd_safe::get_frame_content_size(frame).ok().flatten().and_then(|n| u32::try_from(n).ok());
+    Page::decompress(frame, length.ok_or_else(|| io::Error::other("a piece does not say how long it is"))? as usize)
+}
+
+/// The keys of a piece's rows, and where their values are.
+fn split(raw: &[u8]) -> Option<(Vec<Key>, Vec<Range<u32>>)> {
+    let (mut keys, mut values, mut rest) = (Vec::new(), Vec::new(), raw);
+    while let Some((length, row)) = rest.split_first() {
+        let (key, row) = row.split_at_checked(usize::from(*length)).filter(|(key, _)| key.len() <= Key::BYTES_MAX)?;
+        let (length, row) = row.split_first_chunk()?;
+        rest = row.get(u32::from_le_bytes(*length) as usize..)?;
+        keys.push(Key::new(key));
+        values.push((raw.len() - row.len()) as u32..(raw.len() - rest.len()) as u32);
+    }
+    Some((keys, values))
 }

@@ -1,11 +1,11 @@
 //! Streaming the rows out of a snapshot.
 
 use std::io::{self, BufReader, Read};
-use std::path::Path;
 use std::sync::Arc;
 
 use bravo_model::{Key, Value};
 
+use super::bundle::Unfolded;
 use super::error::SnapshotError;
 use super::piece::Piece;
 use super::source::Extent;
@@ -18,42 +18,36 @@ type Stream = BufReader<zstd::Decoder<'static, BufReader<Extent>>>;
 
 /// The rows of a snapshot in key order. After an error it ends.
 pub struct SnapshotRows {
-    pieces: Arc<[Piece]>,
-    /// The piece that comes after the one being read.
-    next: usize,
-    stream: Option<Stream>,
+    pieces: Unfolded,
+    reading: Option<(Piece, Stream)>,
     /// Rows of the piece being read that are still to come.
     left: u64,
 }
 
 impl SnapshotRows {
     pub(super) fn new(pieces: Arc<[Piece]>) -> Self {
-        Self { pieces, next: 0, stream: None, left: 0 }
+        Self { pieces: Unfolded::new(pieces, 0), reading: None, left: 0 }
     }
 
     /// The next row, from the next piece that has one.
-    fn advance(&mut self) -> io::Result<Option<(Key, Value)>> {
+    fn advance(&mut self) -> Result<Option<(Key, Value)>, SnapshotError> {
         loop {
-            if let Some(stream) = &mut self.stream {
+            if let Some((piece, stream)) = &mut self.reading {
+                let damaged = |error: io::Error| piece.damaged(error.to_string());
                 if self.left > 0 {
                     self.left -= 1;
-                    return read_row(stream).map(Some);
+                    return read_row(stream).map(Some).map_err(damaged);
                 }
-                if stream.read(&mut [0])? != 0 {
-                    return Err(io::Error::other("there are more rows than its index says"));
+                if stream.read(&mut [0]).map_err(damaged)? != 0 {
+                    return Err(piece.damaged("there are more rows than its index says"));
                 }
             }
-            let Some(piece) = self.pieces.get(self.next) else { return Ok(None) };
+            let Some(piece) = self.pieces.next().transpose()? else { return Ok(None) };
             let body = BufReader::with_capacity(BUFFER_BYTES, piece.body.clone());
-            self.stream = Some(BufReader::with_capacity(BUFFER_BYTES, zstd::Decoder::with_buffer(body)?));
+            let decoder = zstd::Decoder::with_buffer(body).map_err(|error| piece.damaged(error.to_string()))?;
             self.left = piece.rows;
-            self.next += 1;
+            self.reading = Some((piece, BufReader::with_capacity(BUFFER_BYTES, decoder)));
         }
-    }
-
-    /// The file of the piece being read.
-    fn path(&self) -> &Path {
-        self.pieces.get(self.next.saturating_sub(1)).map_or(Path::new(""), |piece| &piece.body.source.path)
     }
 }
 
@@ -77,13 +71,6 @@ impl Iterator for SnapshotRows {
     type Item = Result<(Key, Value), SnapshotError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        match self.advance() {
-            Ok(row) => row.map(Ok),
-            Err(error) => {
-                let error = SnapshotError::damaged(self.path(), error.to_string());
-                *self = Self::new([].into());
-                Some(Err(error))
-            }
-        }
+        self.advance().inspect_err(|_| *self = Self::new([].into())).transpose()
     }
 }

@@ -1,8 +1,6 @@
 //! A snapshot as a store uses it: pieces are read when one of their rows is asked for.
 
 use std::collections::BTreeSet;
-use std::io::{self, Read};
-use std::ops::Range;
 use std::sync::Arc;
 
 use bravo_model::Key;
@@ -14,22 +12,27 @@ use super::rows::SnapshotRows;
 use crate::state::{EngineError, Page, Saved, SavedPiece, StateStore};
 
 impl SnapshotFile {
-    /// Gives an empty store these rows. Pieces are read while its memory has room; of the others only those at the ends
-    /// of tables are. After an error the store is of no use.
+    /// Gives an empty store these rows. Pieces outside of bundles are read while its memory has room; of the others only those
+    /// at the ends of tables are. After an error the store is of no use.
     pub fn fill(&self, store: &mut StateStore) -> Result<(), SnapshotError> {
-        for (index, piece) in self.pieces.iter().enumerate() {
-            let end = self.pieces.get(index + 1).map(|next| next.first);
-            match end.filter(|end| end.tag() == piece.first.tag()) {
-                Some(end) if end <= piece.first => return Err(piece.damaged("its pieces are out of order")),
-                Some(end) if !store.has_room() => store.fill_unread(piece.first, end, self.piece(index)),
-                _ => {
-                    piece.verify()?;
-                    store.fill(SnapshotRows::new([piece.clone()].into()))?;
-                }
+        fill(store, &self.pieces)
+    }
+}
+
+fn fill(store: &mut StateStore, pieces: &[Piece]) -> Result<(), SnapshotError> {
+    for (index, piece) in pieces.iter().enumerate() {
+        let (end, is_bundle) = (pieces.get(index + 1).map(|next| next.first), piece.bundle.is_some());
+        match end.filter(|end| end.tag() == piece.first.tag()) {
+            Some(end) if end <= piece.first => return Err(piece.damaged("its pieces are out of order")),
+            Some(end) if is_bundle || !store.has_room() => store.fill_unread(piece.first, end, Arc::new(piece.clone())),
+            _ if is_bundle => fill(store, &piece.unfolded()?)?,
+            _ => {
+                piece.verify()?;
+                store.fill(SnapshotRows::new([piece.clone()].into()))?;
             }
         }
-        Ok(())
     }
+    Ok(())
 }
 
 impl Saved for SnapshotFile {
@@ -51,8 +54,20 @@ impl Saved for SnapshotFile {
 }
 
 impl SavedPiece for Piece {
-    fn file(&self) -> u64 {
-        self.body.source.name.index
+    fn lies_in(&self, files: &BTreeSet<u64>) -> bool {
+        self.uses().all(|(source, _)| files.contains(&source.name.index))
+    }
+
+    fn hash(&self) -> &[u8; 32] {
+        &self.hash
+    }
+
+    fn members(&self) -> Option<u16> {
+        self.bundle.as_ref().map(|bundle| bundle.members)
+    }
+
+    fn member(&self, value: &[u8]) -> Result<Arc<dyn SavedPiece>, EngineError> {
+        Ok(Arc::new(self.read_member(value).map_err(|error| unreadable(&error))?))
     }
 
     fn rows(&self) -> usize {
@@ -60,38 +75,10 @@ impl SavedPiece for Piece {
     }
 
     fn read(&self) -> Result<Page, EngineError> {
-        page(self).map_err(|error| EngineError::Snapshot(error.to_string()))
+        self.page().map_err(|error| unreadable(&error))
     }
 }
 
-fn page(piece: &Piece) -> Result<Page, SnapshotError> {
-    let mut frame = vec![0; piece.body.bytes as usize];
-    piece.body.clone().read_exact(&mut frame).map_err(SnapshotError::io("read", &piece.body.source.path))?;
-    if blake3::hash(&frame) != piece.hash {
-        return Err(piece.damaged("checksum mismatch"));
-    }
-    let raw = decompress(&frame).map_err(|error| piece.damaged(error.to_string()))?;
-    let (keys, values) = split(&raw).ok_or_else(|| piece.damaged("a piece ends inside a row"))?;
-    if keys.first() != Some(&piece.first) || !keys.is_sorted() {
-        return Err(piece.damaged("its rows are out of order"));
-    }
-    Ok(Page::of_rows(raw, &keys, values))
-}
-
-fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
-    let length = zstd::zstd_safe::get_frame_content_size(frame).ok().flatten().and_then(|n| u32::try_from(n).ok());
-    Page::decompress(frame, length.ok_or_else(|| io::Error::other("a piece does not say how long it is"))? as usize)
-}
-
-/// The keys of a piece's rows, and where their values are.
-fn split(raw: &[u8]) -> Option<(Vec<Key>, Vec<Range<u32>>)> {
-    let (mut keys, mut values, mut rest) = (Vec::new(), Vec::new(), raw);
-    while let Some((length, row)) = rest.split_first() {
-        let (key, row) = row.split_at_checked(usize::from(*length)).filter(|(key, _)| key.len() <= Key::BYTES_MAX)?;
-        let (length, row) = row.split_first_chunk()?;
-        rest = row.get(u32::from_le_bytes(*length) as usize..)?;
-        keys.push(Key::new(key));
-        values.push((raw.len() - row.len()) as u32..(raw.len() - rest.len()) as u32);
-    }
-    Some((keys, values))
+fn unreadable(error: &SnapshotError) -> EngineError {
+    EngineError::Snapshot(error.to_string())
 }

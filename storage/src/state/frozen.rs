@@ -85,6 +85,16 @@ impl Frozen {
         self.view.changes.is_changed(from, to, moment)
     }
 
+    /// Whether the piece with this hash stands in for all rows of this range, and nothing there was written to.
+    pub(crate) fn has_only(&self, hash: &[u8; 32], from: &Key, to: Option<&Key>) -> Result<bool, EngineError> {
+        let view = &*self.view;
+        if view.layers.iter().any(|layer| layer.range(from, to).next().is_some()) {
+            return Ok(false);
+        }
+        let mut pages = view.reader.plain_in(&view.pages, from, to);
+        Ok(pages.next().transpose()?.is_some_and(|page| page.is_untouched(hash)) && pages.next().is_none())
+    }
+
     /// BLAKE3 over all rows, each as length and bytes of its key, then length and bytes of its
     /// value: equal on all replicas at one applied index.
     pub fn digest(&self) -> Result<[u8; 32], EngineError> {

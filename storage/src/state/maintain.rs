@@ -14,6 +14,9 @@ const DELETE_BATCH: usize = 64;
 /// Pages that one call moves off files that are to go, unless it has to read one.
 const RENEW_BATCH: usize = 256;
 
+/// A writer merges a row for so many bytes that it adds: far less than any row weighs, so that merging comes to an end.
+const BYTES_FOR_A_MERGE: u64 = 32;
+
 /// What one call of [`StateStore::maintain`] did.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Maintenance {
@@ -38,11 +41,28 @@ impl StateStore {
     /// For whoever has just written: when memory is beyond its budget by more than a quarter, as while a log is
     /// replayed and nobody calls [`StateStore::maintain`], rows are spilled until it holds no more than `before`.
     pub fn give_back(&mut self, before: u64) {
+        self.keep_pace(before);
         let crowded = self.options.memory_bytes_max.saturating_add(self.options.memory_bytes_max / 4);
         while self.bytes() > before.max(crowded) {
             // A step among rows that all stay moves none, and the next one goes on behind them.
             let done = self.maintain();
             if done.merged_rows + done.spilled_rows == 0 && !(self.is_settled() && self.is_making_room()) {
+                break;
+            }
+        }
+    }
+
+    /// While memory is short, a writer makes room for what it added, as far as that needs no write. Else a fast one would outrun
+    /// maintenance, and the next snapshot would find the budget used up.
+    fn keep_pace(&mut self, before: u64) {
+        let added = self.bytes().saturating_sub(before);
+        if added == 0 || !self.is_short_of_memory() {
+            return;
+        }
+        self.drain((added / BYTES_FOR_A_MERGE) as usize);
+        // Twice as much, since nothing could go while the last snapshot was written.
+        while self.bytes() > before.saturating_sub(added) && self.is_settled() && self.is_shedding() {
+            if self.health().is_err() || self.shed_or_fail() == 0 {
                 break;
             }
         }

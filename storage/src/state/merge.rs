@@ -1,9 +1,11 @@
 //! One ordered pass over all layers and the pages below them: the newest word on each key counts.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use bravo_model::{Key, Value};
 
+use super::bundles::Plain;
 use super::engine::EngineError;
 use super::layer::{Layer, Slot};
 use super::page::Page;
@@ -70,9 +72,9 @@ impl Sources<'_> {
 struct PageRows<'a> {
     reader: &'a PageReader,
     cached: bool,
-    pages: Box<dyn Iterator<Item = &'a PageMeta> + 'a>,
+    pages: Plain<'a>,
     to: Option<Key>,
-    current: Option<(&'a PageMeta, Walk<Arc<PageKeys>>)>,
+    current: Option<(Cow<'a, PageMeta>, Walk<Arc<PageKeys>>)>,
     position: usize,
     /// The key there.
     key: Option<Key>,
@@ -81,7 +83,8 @@ struct PageRows<'a> {
 
 impl<'a> PageRows<'a> {
     fn new(sources: &Sources<'a>, from: &Key, to: Option<&Key>) -> Result<Self, EngineError> {
-        let (reader, cached, pages) = (sources.reader, sources.cached, Box::new(sources.pages.overlapping(from, to)));
+        let (reader, cached, pages) =
+            (sources.reader, sources.cached, sources.reader.plain_in(sources.pages, from, to));
         let mut rows =
             Self { reader, cached, pages, to: to.copied(), current: None, position: 0, key: None, decoded: None };
         rows.enter(from)?;
@@ -92,29 +95,24 @@ impl<'a> PageRows<'a> {
     /// Goes on to the next page, and in it to where `from` would be.
     fn enter(&mut self, from: &Key) -> Result<(), EngineError> {
         (self.current, self.decoded) = (None, None);
-        let Some(meta) = self.pages.next() else { return Ok(()) };
+        let Some(meta) = self.pages.next().transpose()? else { return Ok(()) };
         let keys = match meta.keys() {
             Some(keys) => keys.clone(),
-            None => reader::keys_of(meta, self.page(meta)?)?,
+            None => reader::keys_of(&meta, self.decoded.insert(self.read(&meta)?))?,
         };
         self.position = if from <= meta.first() { 0 } else { keys.find(from).unwrap_or_else(|above| above) };
         self.current = Some((meta, Walk::new(keys)));
         Ok(())
     }
 
-    fn page(&mut self, meta: &PageMeta) -> Result<&Page, EngineError> {
-        let page = match self.decoded.take() {
-            Some(page) => page,
-            None if self.cached => self.reader.page(meta)?,
-            None => Arc::new(self.reader.page_uncached(meta)?),
-        };
-        Ok(self.decoded.insert(page))
+    fn read(&self, meta: &PageMeta) -> Result<Arc<Page>, EngineError> {
+        if self.cached { self.reader.page(meta) } else { self.reader.page_uncached(meta).map(Arc::new) }
     }
 
     fn value(&mut self) -> Result<Value, EngineError> {
-        let meta = self.current.as_ref().ok_or_else(|| EngineError::Damaged("a page ended early".to_owned()))?.0;
-        let position = self.position;
-        reader::value_of(meta.id, self.page(meta)?, position)
+        let (meta, _) = self.current.as_ref().ok_or_else(|| EngineError::Damaged("a page ended early".to_owned()))?;
+        let page = self.decoded.take().map_or_else(|| self.read(meta), Ok)?;
+        reader::value_of(meta.id, self.decoded.insert(page), self.position)
     }
 
     fn advance(&mut self) -> Result<(), EngineError> {

@@ -13,6 +13,7 @@
 //! engine's files costs time and never data. A call of the engine that fails, be it a read or a write,
 //! poisons the store ([`StateStore::health`]); it is then thrown away and rebuilt.
 
+mod bundles;
 mod changes;
 mod drain;
 mod engine;

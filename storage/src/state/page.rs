@@ -35,7 +35,12 @@ static NEXT: AtomicU64 = AtomicU64::new(1);
 impl PageId {
     /// An id that no other page of this process has.
     pub(super) fn fresh() -> Self {
-        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+        Self::fresh_with(0)
+    }
+
+    /// The same, and so many behind it are for the members of a bundle.
+    pub(super) fn fresh_with(members: u16) -> Self {
+        Self(NEXT.fetch_add(1 + u64::from(members), Ordering::Relaxed))
     }
 
     /// Where the page is in the engine.
@@ -129,7 +134,7 @@ impl Page {
     }
 
     /// The value at `position`.
-    pub(super) fn value(&self, position: usize) -> Option<Value> {
+    pub(crate) fn value(&self, position: usize) -> Option<Value> {
         let range = self.values.get(position)?;
         let (start, end) = (range.start as usize, range.end as usize);
         if end - start <= COPY_BYTES_MAX {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bravo_model::Key;
 
+use super::engine::EngineError;
 use super::page::PageId;
 use super::page_keys::PageKeys;
 use super::saved::SavedPiece;
@@ -42,10 +43,37 @@ impl PageMeta {
         page
     }
 
-    /// A piece of a snapshot, with rows from `first` to before `end`.
+    /// A piece or bundle of a snapshot, with rows from `first` to before `end`.
     pub(super) fn of_piece(first: Key, end: Key, piece: Arc<dyn SavedPiece>) -> Self {
-        let (rows, end) = (piece.rows(), Bound::Excluded(end));
-        Self { id: PageId::fresh(), piece: Some(piece), first, end, keys: None, dead: [].into(), rows, live: rows }
+        Self::unread(PageId::fresh_with(piece.members().unwrap_or(0)), first, Bound::Excluded(end), piece)
+    }
+
+    fn unread(id: PageId, first: Key, end: Bound<Key>, piece: Arc<dyn SavedPiece>) -> Self {
+        let rows = piece.rows();
+        Self { id, piece: Some(piece), first, end, keys: None, dead: [].into(), rows, live: rows }
+    }
+
+    /// A member of this bundle, by the keys of its list and the value at that position.
+    pub(super) fn member(&self, keys: &PageKeys, position: usize, value: &[u8]) -> Result<Self, EngineError> {
+        let first = keys.key(position);
+        let bundle = self.piece.as_ref().filter(|_| self.reaches(&first));
+        let bundle = bundle.ok_or_else(|| EngineError::Snapshot("a bundle's members are out of order".to_owned()))?;
+        let end = if position + 1 < keys.len() { Bound::Excluded(keys.key(position + 1)) } else { self.end };
+        Ok(Self::unread(PageId(self.id.0 + 1 + position as u64), first, end, bundle.member(value)?))
+    }
+
+    /// How many pieces it stands for, if it is a bundle.
+    pub(super) fn members(&self) -> Option<u16> {
+        self.piece.as_ref()?.members()
+    }
+
+    pub(super) fn is_bundle(&self) -> bool {
+        self.keys.is_none() && self.members().is_some()
+    }
+
+    /// Whether it is the piece with this hash, and nothing in its range was written to.
+    pub(super) fn is_untouched(&self, hash: &[u8; 32]) -> bool {
+        self.keys.is_none() && self.piece.as_ref().is_some_and(|piece| piece.hash() == hash)
     }
 
     fn learn(&mut self, keys: Arc<PageKeys>) {
@@ -235,6 +263,12 @@ impl PageIndex {
             page.learn(keys);
             self.insert(page);
         }
+    }
+
+    /// Reads the page that begins with `first` from `copy` from now on, if that has the same bytes; answers whether it has.
+    pub(super) fn relocate(&mut self, first: &Key, copy: Arc<dyn SavedPiece>) -> bool {
+        let piece = self.tables[usize::from(first.tag())].get_mut(first).and_then(|page| page.piece.as_mut());
+        piece.filter(|piece| piece.hash() == copy.hash()).map(|piece| *piece = copy).is_some()
     }
 
     /// The row under `key` no longer counts. The keys of its page must be known.

@@ -79,17 +79,26 @@ impl PageReader {
 
     /// The page, and it stays in the cache.
     pub(super) fn page(&self, meta: &PageMeta) -> Result<Arc<Page>, EngineError> {
+        self.cached(meta, rows_of(meta)?)
+    }
+
+    /// The list of a bundle, and it stays in the cache.
+    pub(super) fn list(&self, bundle: &PageMeta) -> Result<Arc<Page>, EngineError> {
+        self.cached(bundle, bundle.members().map_or(0, usize::from))
+    }
+
+    fn cached(&self, meta: &PageMeta, rows: usize) -> Result<Arc<Page>, EngineError> {
         if let Some(page) = self.cache.get(meta.id) {
             return Ok(page);
         }
-        let page = Arc::new(self.page_uncached(meta)?);
+        let page = Arc::new(self.read(meta.id, meta.piece(), rows)?);
         self.cache.insert(meta.id, page.clone());
         Ok(page)
     }
 
     /// The page, past the cache: a whole pass must not push out what is hot.
     pub(super) fn page_uncached(&self, meta: &PageMeta) -> Result<Page, EngineError> {
-        self.read(meta.id, meta.piece(), meta.rows())
+        self.read(meta.id, meta.piece(), rows_of(meta)?)
     }
 
     /// The page from its piece of a snapshot, or else from the engine.
@@ -127,9 +136,19 @@ impl PageReader {
 
     /// The value under `key`, if the page has it.
     pub(super) fn get(&self, meta: &PageMeta, key: &Key) -> Option<Value> {
+        let meta = &*self.plain(meta, key)?;
         let position = self.position(meta, key)?;
         let value = self.page(meta).and_then(|page| value_of(meta.id, &page, position));
         value.map_err(|error| self.poison(error)).ok()
+    }
+}
+
+/// How many rows a page has. The list of a bundle must never be taken for rows.
+fn rows_of(meta: &PageMeta) -> Result<usize, EngineError> {
+    if meta.is_bundle() {
+        Err(EngineError::Damaged(format!("page {} is a bundle", meta.id.0)))
+    } else {
+        Ok(meta.rows())
     }
 }
 

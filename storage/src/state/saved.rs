@@ -20,7 +20,7 @@ use super::store::StateStore;
 /// Pieces whose rows one step lets go of.
 const PIECES_MAX: usize = 8;
 
-/// A snapshot, as a store sees it: all rows in pieces, in key order.
+/// A snapshot, as a store sees it: all rows in pieces, in key order. A bundle counts as one piece.
 pub trait Saved: Send + Sync {
     /// How many pieces there are.
     fn pieces(&self) -> usize;
@@ -37,13 +37,22 @@ pub trait Saved: Send + Sync {
 
 /// Some neighbouring rows of a snapshot.
 pub trait SavedPiece: Send + Sync {
-    /// Tells its file from the others of the group.
-    fn file(&self) -> u64;
+    /// Whether it needs no files but these.
+    fn lies_in(&self, files: &BTreeSet<u64>) -> bool;
+
+    /// Pieces with equal hashes have equal rows.
+    fn hash(&self) -> &[u8; 32];
+
+    /// How many pieces it stands for, if it is a bundle.
+    fn members(&self) -> Option<u16>;
+
+    /// The member that a value of a bundle's list describes.
+    fn member(&self, value: &[u8]) -> Result<Arc<dyn SavedPiece>, EngineError>;
 
     /// How many rows it has.
     fn rows(&self) -> usize;
 
-    /// Its keys and values; anything but what was written is refused.
+    /// Its keys and values, or a bundle's list; anything but what was written is refused.
     fn read(&self) -> Result<Page, EngineError>;
 }
 
@@ -51,6 +60,7 @@ pub trait SavedPiece: Send + Sync {
 pub(super) struct Newest {
     snapshot: Arc<dyn Saved>,
     moment: Moment,
+    files: BTreeSet<u64>,
     /// Pieces that are not pages yet, the one that was written to longest ago last. Made when memory is short.
     open: Option<Vec<usize>>,
     /// First keys of pages whose files the snapshot has given up: their room on disk is free only when they go.
@@ -58,6 +68,16 @@ pub(super) struct Newest {
 }
 
 impl Newest {
+    fn is_stale(&self, page: &PageMeta) -> bool {
+        page.piece().is_some_and(|piece| !piece.lies_in(&self.files))
+    }
+
+    pub(super) fn note_if_stale(&mut self, page: &PageMeta) {
+        if self.is_stale(page) {
+            self.stale.push(*page.first());
+        }
+    }
+
     /// Where the keys of a piece end, if it may become a page.
     fn end_of(&self, piece: usize) -> Option<Key> {
         let next = (piece + 1 < self.snapshot.pieces()).then(|| self.snapshot.first_key(piece + 1))?;
@@ -89,17 +109,20 @@ impl StateStore {
 
     /// `snapshot` has the rows of that moment. From now on its pieces stand in for rows that memory has no room for.
     pub fn saved(&mut self, snapshot: Arc<dyn Saved>, moment: Moment) {
-        let files = snapshot.files();
-        let stale = self.pages.all().filter(|page| page.piece().is_some_and(|piece| !files.contains(&piece.file())));
-        let stale = stale.map(|page| *page.first()).collect();
-        self.newest = Some(Newest { snapshot, moment, open: None, stale });
+        let newest =
+            self.newest.insert(Newest { files: snapshot.files(), snapshot, moment, open: None, stale: Vec::new() });
+        self.pages.all().for_each(|page| newest.note_if_stale(page));
     }
 
     /// Whether rows are to go that the snapshot has. They go before the budget is used up: none can while the next snapshot
     /// is written, and what comes meanwhile needs room.
     pub(super) fn is_shedding(&self) -> bool {
         let has_pieces = |newest: &Newest| newest.open.as_ref().is_none_or(|open| !open.is_empty());
-        self.bytes() > self.options.memory_bytes_max / 4 * 3 && self.newest.as_ref().is_some_and(has_pieces)
+        self.is_short_of_memory() && self.newest.as_ref().is_some_and(has_pieces)
+    }
+
+    pub(super) fn is_short_of_memory(&self) -> bool {
+        self.bytes() > self.options.memory_bytes_max / 4 * 3
     }
 
     /// Lets go of the rows of some pieces, those that were written to longest ago; answers how many rows left memory.
@@ -121,12 +144,10 @@ impl StateStore {
     }
 
     fn open_pieces(&self, newest: &Newest) -> Vec<usize> {
-        let mut closed = self.pages.all().filter(|page| page.keys().is_none()).map(PageMeta::first).peekable();
         let mut open = Vec::new();
         for piece in 0..newest.snapshot.pieces() {
             let first = newest.snapshot.first_key(piece);
-            while closed.next_if(|page| **page < first).is_some() {}
-            if closed.peek() != Some(&&first)
+            if !self.pages.at(&first).is_some_and(|page| page.is_untouched(newest.snapshot.piece(piece).hash()))
                 && let Some(end) = newest.end_of(piece)
             {
                 open.push((self.changes.latest(&first, Some(&end)), piece));
@@ -147,12 +168,37 @@ impl StateStore {
         let Some(newest) = &mut self.newest else { return Ok(false) };
         let Some(first) = newest.stale.pop() else { return Ok(false) };
         let piece = newest.piece_of(&first);
-        let Some(old) = self.pages.at(&first).filter(|page| page.piece().is_some()) else { return Ok(false) };
-        let (old, is_untouched) = (old.id, old.keys().is_none());
-        if self.close(piece)?.is_some() && self.pages.at(&first).is_none_or(|page| page.id != old) {
-            return Ok(!is_untouched);
+        let Some(old) = self.stale_at(&first) else { return Ok(false) };
+        let is_untouched = old.keys().is_none();
+        self.close(piece)?;
+        let Some(old) = self.stale_at(&first) else { return Ok(!is_untouched) };
+        if old.is_bundle() {
+            self.unfold(&first)?;
+        } else if !self
+            .copy_in(piece, &first)?
+            .is_some_and(|copy| Arc::make_mut(&mut self.pages).relocate(&first, copy))
+        {
+            self.move_to_engine(&first)?;
         }
-        self.move_to_engine(&first).map(|()| true)
+        Ok(true)
+    }
+
+    fn stale_at(&self, first: &Key) -> Option<&PageMeta> {
+        self.pages.at(first).filter(|page| self.newest.as_ref().is_some_and(|newest| newest.is_stale(page)))
+    }
+
+    /// A piece of the newest snapshot; of a bundle, the member that begins with `first`.
+    fn copy_in(&self, piece: usize, first: &Key) -> Result<Option<Arc<dyn SavedPiece>>, EngineError> {
+        let Some(newest) = self.newest.as_ref().filter(|newest| piece < newest.snapshot.pieces()) else {
+            return Ok(None);
+        };
+        let piece = newest.snapshot.piece(piece);
+        if piece.members().is_none() {
+            return Ok(Some(piece));
+        }
+        let list = self.reader.engine.beside(&|| piece.read())?;
+        let value = list.keys.as_ref().and_then(|keys| list.value(keys.find(first).ok()?));
+        value.map(|value| piece.member(&value)).transpose()
     }
 
     /// Makes a page of a piece, in place of all that memory and other pages have of its range, unless its rows have changed.
@@ -165,6 +211,11 @@ impl StateStore {
             return Ok(None);
         }
         let page = PageMeta::of_piece(first, end, newest.snapshot.piece(piece));
+        for edge in [&first, &end] {
+            if self.pages.covering(edge).is_some_and(|other| other.first() < edge) {
+                self.unfold(edge)?;
+            }
+        }
         let others = self.pages.overlapping(&first, Some(&end));
         let others: Vec<_> = others.map(|other| (*other.first(), other.lies_within(&first, &end))).collect();
         for (other, lies_within) in others {

@@ -54,7 +54,7 @@ impl StateStore {
             Some(Some(value)) => Place::Memory(value.clone()),
             Some(None) => Place::Nowhere,
             None => match self.spilled(key) {
-                Some((page, position)) => Place::Engine(SpilledRow::new(self.reader.clone(), page, position)),
+                Some((page, position)) => Place::Engine(SpilledRow::new(self.reader.clone(), &page, position)),
                 None => Place::Nowhere,
             },
         }

@@ -105,7 +105,7 @@ impl StateStore {
         self.pages.live()
     }
 
-    /// How many such pages there are.
+    /// How many such pages there are. A bundle counts as one.
     pub fn spilled_pages(&self) -> usize {
         self.pages.len()
     }
@@ -160,6 +160,12 @@ impl StateStore {
     /// A row in a page no longer counts, since the layer that is now the lowest says otherwise.
     pub(super) fn kill(&mut self, key: &Key) {
         let Some(page) = self.pages.covering(key) else { return };
+        if page.is_bundle() {
+            return match self.unfold(key) {
+                Ok(()) => self.kill(key),
+                Err(error) => self.reader.poison(error),
+            };
+        }
         if page.keys().is_none() {
             let first = *page.first();
             match self.reader.keys(page) {
@@ -193,9 +199,9 @@ impl StateStore {
     }
 
     /// The page and the position of a row that no layer has a word on.
-    pub(super) fn spilled(&self, key: &Key) -> Option<(&PageMeta, usize)> {
-        let page = self.pages.covering(key)?;
-        Some((page, self.reader.position(page, key)?))
+    pub(super) fn spilled(&self, key: &Key) -> Option<(Cow<'_, PageMeta>, usize)> {
+        let page = self.reader.plain(self.pages.covering(key)?, key)?;
+        self.reader.position(&page, key).map(|position| (page, position))
     }
 }
 

@@ -14,6 +14,8 @@ use super::input::Input;
 type Rows = Vec<(Key, Value)>;
 /// A piece as the index has it: file, offset, bytes, rows, first key, hash.
 type Place = (Option<SnapshotName>, u64, u64, u64, Vec<u8>, [u8; 32]);
+/// And of a bundle: how many members it has, and their bytes by file.
+type Bundled = (u16, Vec<(Option<SnapshotName>, u64)>);
 
 /// A sound snapshot gives its rows, damage gives no others, and what is sent on to another node has the same.
 pub(super) fn snapshot(input: &[u8]) -> bool {
@@ -73,7 +75,7 @@ struct Made {
 fn make(input: &mut Input<'_>) -> Made {
     let (version, meta) = (u32::from(input.byte() % 4), input.bytes());
     let mut header = [&b"BRAVOSNP"[..], &version.to_le_bytes(), &(meta.len() as u32).to_le_bytes(), meta].concat();
-    let mut is_honest = !input.damage(&mut header) && matches!(version, 1 | 2);
+    let mut is_honest = !input.damage(&mut header) && version != 0;
     header.extend(crc32c::crc32c(&header).to_le_bytes());
     let (mut bytes, mut rows, mut places) = (header.clone(), Rows::new(), Vec::<Place>::new());
     for _ in 0..if version == 1 { 1 } else { input.byte() % 8 } {
@@ -81,7 +83,7 @@ fn make(input: &mut Input<'_>) -> Made {
         for _ in 0..=input.byte() % 16 {
             let (key, value) = (input.bytes(), input.bytes());
             let key = &key[..key.len().min(Key::BYTES_MAX)];
-            plain.extend([&[key.len() as u8], key, &(value.len() as u32).to_le_bytes(), value].concat());
+            plain.extend(row(key, value));
             rows.push((Key::new(key), Value::copy_from_slice(value)));
         }
         is_honest &= !input.damage(&mut plain);
@@ -92,9 +94,25 @@ fn make(input: &mut Input<'_>) -> Made {
         bytes.extend(frame);
     }
     is_honest &= rows.is_sorted_by(|one, next| one.0 < next.0);
+    let mut lines = Vec::new();
+    while version == 3 && !places.is_empty() {
+        let table = places.iter().take_while(|place| place.4.first() == places[0].4.first()).count();
+        // The last piece that begins in a table may have rows of the next, and is in no bundle.
+        lines.push(match usize::from(input.byte() % 4).min(table - 1) {
+            0 => (places.remove(0), None),
+            count => {
+                let members: Vec<_> = places.drain(..count).collect();
+                let mut list: Vec<_> =
+                    members.iter().flat_map(|place| row(&place.4, &postcard::to_stdvec(place).unwrap())).collect();
+                is_honest &= !input.damage(&mut list);
+                bundle(&members, &list, &mut bytes)
+            }
+        });
+    }
     // The first version has no index, and its hash covers all of the file.
     let (mut end, at, hashed) = match version {
         1 => (Vec::new(), rows.len(), bytes.clone()),
+        3 => (postcard::to_stdvec(&lines).unwrap(), bytes.len(), header),
         _ => (postcard::to_stdvec(&places).unwrap(), bytes.len(), header),
     };
     is_honest &= !input.damage(&mut end);
@@ -104,4 +122,16 @@ fn make(input: &mut Input<'_>) -> Made {
     end.extend(trailer);
     bytes.extend([&end[..], blake3::Hasher::new().update(&hashed).update(&end).finalize().as_bytes()].concat());
     Made { bytes, rows, is_honest }
+}
+
+fn row(key: &[u8], value: &[u8]) -> Vec<u8> {
+    [&[key.len() as u8], key, &(value.len() as u32).to_le_bytes(), value].concat()
+}
+
+/// Adds the list of these members to the file, and gives their line of the index.
+fn bundle(members: &[Place], list: &[u8], file: &mut Vec<u8>) -> (Place, Option<Bundled>) {
+    let (frame, rows) = (zstd::bulk::compress(list, 1).unwrap(), members.iter().map(|place| place.3).sum());
+    let place = (None, file.len() as u64, frame.len() as u64, rows, members[0].4.clone(), blake3::hash(&frame).into());
+    file.extend(frame);
+    (place, Some((members.len() as u16, vec![(None, members.iter().map(|place| place.2).sum())])))
 }

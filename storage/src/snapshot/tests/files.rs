@@ -232,7 +232,7 @@ impl Pair {
         happens(&mut self.store);
         self.store.divide(file.first_keys(), &view);
         self.store.saved(Arc::new(file.clone()), view.moment());
-        self.base = Some(Base { file, moment: view.moment() });
+        self.base = Some(Base { file, moment: view.moment(), may_bundle: true });
         written
     }
 
@@ -244,7 +244,7 @@ impl Pair {
         let view = self.store.freeze();
         self.store.divide(file.first_keys(), &view);
         self.store.saved(Arc::new(file.clone()), view.moment());
-        self.base = Some(Base { file, moment: view.moment() });
+        self.base = Some(Base { file, moment: view.moment(), may_bundle: true });
     }
 
     /// What a start finds is what the store has, and so is what another node is sent.

@@ -1,2 +1,4 @@
+mod bundles;
 mod files;
+mod node;
 mod pages;

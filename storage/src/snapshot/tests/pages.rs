@@ -3,108 +3,14 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::FileExt;
-use std::sync::Arc;
 
 use bravo_model::{Key, Read, Txn, Value};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::super::*;
-use crate::state::{Frozen, LocalPages, MemoryEngine, Moment, Place, Saved, SpillTable, StateOptions, StateStore};
-
-const GROUP: u32 = 5;
-/// The table whose rows have a kilobyte; those of the others have a few bytes.
-const LARGE: u8 = 2;
-
-fn key(tag: u8, n: u32) -> Key {
-    Key::new(&[&[tag], n.to_be_bytes().as_slice()].concat())
-}
-
-/// Bytes that do not get smaller.
-fn value(tag: u8, seed: u32) -> Value {
-    let mut bytes = vec![0; if tag == LARGE { 1_000 } else { seed as usize % 9 }];
-    StdRng::seed_from_u64(seed.into()).fill(bytes.as_mut_slice());
-    bytes.into()
-}
-
-/// A store with its snapshots, as a node has them.
-struct Node {
-    dir: tempfile::TempDir,
-    engine: Arc<MemoryEngine>,
-    store: StateStore,
-    base: Option<Base>,
-    index: u64,
-}
-
-impl Node {
-    fn new(memory_bytes_max: u64) -> Self {
-        let options = StateOptions {
-            memory_bytes_max,
-            spill_order: vec![SpillTable::last(LARGE), SpillTable::oldest(1)],
-            cache: Arc::new(LocalPages::new(8)),
-            ..StateOptions::default()
-        };
-        let engine = Arc::new(MemoryEngine::new());
-        let store = StateStore::new(engine.clone(), options);
-        Self { dir: tempfile::tempdir().unwrap(), engine, store, base: None, index: 0 }
-    }
-
-    fn put(&mut self, tag: u8, rows: impl Iterator<Item = u32>) {
-        rows.for_each(|n| self.store.put(key(tag, n), value(tag, n)));
-    }
-
-    fn settle(&mut self) {
-        while self.store.maintain().more {}
-    }
-
-    fn begin(&mut self, view: Frozen) -> (Unfinished, Moment) {
-        self.index += 1;
-        let name = SnapshotName::new(self.index, 1);
-        let begun = SnapshotWriter::begin(self.dir.path(), GROUP, name, b"", &view, self.base.as_ref()).unwrap();
-        self.store.divide(begun.first_keys().into_iter(), &view);
-        (begun, view.moment())
-    }
-
-    fn finish(&mut self, (begun, moment): (Unfinished, Moment)) -> SnapshotFile {
-        let file = begun.finish().unwrap();
-        self.keep(file.clone(), moment);
-        file
-    }
-
-    fn keep(&mut self, file: SnapshotFile, moment: Moment) {
-        self.store.saved(Arc::new(file.clone()), moment);
-        self.base = Some(Base { file, moment });
-    }
-
-    fn snapshot(&mut self) -> SnapshotFile {
-        let view = self.store.freeze();
-        let begun = self.begin(view);
-        self.finish(begun)
-    }
-
-    fn restart(&mut self) {
-        let file = SnapshotFile::open(self.dir.path(), GROUP).unwrap().unwrap();
-        let mut next = self.store.successor();
-        file.fill(&mut next).unwrap();
-        self.store.replace(next);
-        let view = self.store.freeze();
-        self.store.divide(file.first_keys(), &view);
-        self.keep(file, view.moment());
-    }
-}
-
-fn scanned(rows: &impl Read, from: &Key, to: &Key, max: usize) -> Vec<(Key, Value)> {
-    let mut found = Vec::new();
-    rows.scan(from, to, &mut |key, value| {
-        found.push((*key, value.clone()));
-        found.len() < max
-    });
-    found
-}
-
-fn all(rows: &impl Read) -> Vec<(Key, Value)> {
-    scanned(rows, &Key::LOWEST, &Key::new(&[9]), usize::MAX)
-}
+use super::node::*;
+use crate::state::{Place, Saved};
 
 /// Does one thing to both, and compares what they answer.
 fn change_or_read(node: &mut Node, plain: &mut BTreeMap<Key, Value>, rng: &mut StdRng) {
@@ -141,13 +47,22 @@ fn change_or_read(node: &mut Node, plain: &mut BTreeMap<Key, Value>, rng: &mut S
 
 #[test]
 fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_map() {
-    for seed in 0..8 {
+    for seed in 0..std::env::var("BRAVO_STORE_SEEDS").map_or(12, |seeds| seeds.parse().unwrap()) {
         let (mut rng, mut plain) = (StdRng::seed_from_u64(seed), BTreeMap::new());
-        let mut node = Node::new(200_000 + seed * 150_000);
-        let (mut held, mut in_pieces, mut in_engine) = (None, 0, 0);
-        for _ in 0..600 {
-            match rng.random_range(0..100) {
-                0..70 => change_or_read(&mut node, &mut plain, &mut rng),
+        let mut node = Node::new(200_000 + seed % 8 * 150_000);
+        node.may_bundle = seed % 6 != 0;
+        // Where less is written, more is bundled.
+        let busy = if seed % 3 == 2 { 25 } else { 70 };
+        let (mut held, mut in_pieces, mut in_engine, mut bundles) = (None, 0, 0, 0);
+        for step in 0..600 {
+            match rng.random_range(if step < 200 { 0 } else { 70 - busy }..100) {
+                0..70 => {
+                    let before = node.store.bytes();
+                    change_or_read(&mut node, &mut plain, &mut rng);
+                    if rng.random_ratio(1, 8) {
+                        node.store.give_back(before);
+                    }
+                }
                 70..80 => drop(node.store.maintain()),
                 80..88 => node.settle(),
                 88..91 => held = Some((node.store.freeze(), plain.clone())),
@@ -165,6 +80,7 @@ fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_ma
                         continue;
                     }
                     let file = node.finish(begun);
+                    bundles += bundles_of(&file).count();
                     assert_eq!(file.rows().map(Result::unwrap).collect::<Vec<_>>(), all(&then), "seed {seed}");
                 }
                 _ => {
@@ -177,6 +93,7 @@ fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_ma
             in_pieces = in_pieces.max(node.store.spilled_pages().saturating_sub(node.engine.len()));
         }
         assert!(in_pieces > 5 && in_engine > 5, "too little in seed {seed}: {in_pieces} and {in_engine} pages");
+        assert_eq!(bundles > 0, node.may_bundle, "seed {seed}");
         assert_eq!(all(&node.store), all(&plain), "seed {seed}");
         drop(held);
         plain.keys().for_each(|key| node.store.delete(key));
@@ -265,4 +182,23 @@ fn rows_that_come_up_in_full_pieces_do_not_leave_small_ones_behind() {
         node.put(LARGE, [round, 50_000 + round].into_iter());
         assert_eq!(node.snapshot().pieces(), pieces, "round {round}");
     }
+}
+
+#[test]
+fn a_writer_whom_no_maintenance_helps_stays_within_the_budget_while_snapshots_are_written() {
+    const BUDGET: u64 = 4 << 20;
+    let (mut node, mut view) = (Node::new(BUDGET), None);
+    for entry in 0..1_000 {
+        let before = node.store.bytes();
+        node.put(LARGE, entry * 20..(entry + 1) * 20);
+        node.store.give_back(before);
+        assert!(node.store.bytes() <= BUDGET, "{} bytes after {entry} entries", node.store.bytes());
+        if entry % 100 == 50 {
+            view = Some(node.store.freeze());
+        } else if let Some(view) = view.take_if(|_| entry % 100 == 75) {
+            let begun = node.begin(view);
+            node.finish(begun);
+        }
+    }
+    assert!(node.engine.is_empty());
 }

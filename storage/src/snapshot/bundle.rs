@@ -1,0 +1,73 @@
+//! Bundles: many neighbouring pieces under one line of the index.
+//!
+//! A bundle's list is written like a piece. Its keys are the first keys of the members, and its values their records.
+
+use std::sync::Arc;
+
+use super::error::SnapshotError;
+use super::piece::Piece;
+use super::record::Record;
+use super::source::Source;
+
+/// What memory has of a bundle's members.
+#[derive(Debug)]
+pub(super) struct Bundle {
+    pub(super) members: u16,
+    /// How many bytes they take in which file.
+    pub(super) files: Box<[(Arc<Source>, u64)]>,
+}
+
+impl Piece {
+    /// The member that a value of this bundle's list describes.
+    pub(super) fn read_member(&self, value: &[u8]) -> Result<Self, SnapshotError> {
+        let record: Record = postcard::from_bytes(value).map_err(|error| self.damaged(error.to_string()))?;
+        Self::of_line((record, None), |file| {
+            let found = self.uses().find(|(source, _)| source.name == file.unwrap_or(self.body.source.name));
+            found.map(|(source, _)| source.clone()).ok_or_else(|| self.damaged("a bundle names an unknown file"))
+        })
+    }
+
+    /// The members of a bundle, which are read for it; any other piece alone.
+    pub(super) fn unfolded(&self) -> Result<Vec<Self>, SnapshotError> {
+        let Some(bundle) = &self.bundle else { return Ok(vec![self.clone()]) };
+        let list = self.page()?;
+        let members = (0..).map_while(|position| list.value(position)).map(|value| self.read_member(&value));
+        let members = members.collect::<Result<Vec<_>, _>>()?;
+        let sum = |of: fn(&Self) -> u64| members.iter().map(of).fold(0, u64::saturating_add);
+        let found = (members.len(), sum(|member| member.rows), sum(Self::row_bytes));
+        if found != (bundle.members.into(), self.rows, self.row_bytes()) {
+            return Err(self.damaged("a bundle is not what the index says"));
+        }
+        Ok(members)
+    }
+}
+
+/// The pieces of a snapshot in key order, with the members of each bundle in its place.
+pub(super) struct Unfolded {
+    pieces: Arc<[Piece]>,
+    next: usize,
+    members: std::vec::IntoIter<Piece>,
+}
+
+impl Unfolded {
+    /// From this line of the index on.
+    pub(super) fn new(pieces: Arc<[Piece]>, next: usize) -> Self {
+        Self { pieces, next, members: Vec::new().into_iter() }
+    }
+}
+
+impl Iterator for Unfolded {
+    type Item = Result<Piece, SnapshotError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.members.len() == 0 {
+            let members = self.pieces.get(self.next)?.unfolded();
+            self.next += 1;
+            match members {
+                Ok(members) => self.members = members.into_iter(),
+                Err(error) => return Some(Err(error)),
+            }
+        }
+        self.members.next().map(Ok)
+    }
+}

@@ -1,0 +1,99 @@
+//! The file of a snapshot under way, and the rows of its next frame.
+
+use std::io::{self, ErrorKind, Read, Write};
+
+use bravo_model::Key;
+
+use super::error::SnapshotError;
+use super::piece::Piece;
+use super::record::Record;
+use super::temp::Temp;
+
+/// A piece ends when its rows take this many bytes: a change of one row has as much written again, and a read of
+/// one has as much decompressed.
+const PIECE_BYTES: usize = 128 << 10;
+/// Or when they are this many.
+const PIECE_ROWS: u64 = 2_048;
+/// Snapshots are written far more often than they are read; level 1 keeps them cheap.
+const ZSTD_LEVEL: i32 = 1;
+
+/// A file that frames are added to.
+pub(super) struct Frames {
+    pub(super) temp: Temp,
+    /// Bytes written so far.
+    pub(super) bytes: u64,
+    /// How many there may be.
+    pub(super) room: u64,
+    encoder: zstd::bulk::Compressor<'static>,
+}
+
+impl Frames {
+    pub(super) fn new(temp: Temp, room: u64) -> Result<Self, SnapshotError> {
+        let encoder = zstd::bulk::Compressor::new(ZSTD_LEVEL).map_err(SnapshotError::io("write", &temp.path))?;
+        Ok(Self { temp, bytes: 0, room, encoder })
+    }
+
+    /// Takes the rows, if there are any, and writes them as a frame.
+    pub(super) fn write(&mut self, rows: &mut Rows) -> Result<Option<Record>, SnapshotError> {
+        let Some(first) = rows.first.take() else { return Ok(None) };
+        let frame = self.encoder.compress(&rows.bytes).map_err(|error| self.failed(error))?;
+        rows.bytes.clear();
+        let (offset, bytes, hash) = (self.bytes, frame.len() as u64, *blake3::hash(&frame).as_bytes());
+        self.put(&frame)?;
+        Ok(Some(Record { file: None, offset, bytes, rows: std::mem::take(&mut rows.count), first, hash }))
+    }
+
+    /// Copies the frame of a piece from an older file.
+    pub(super) fn copy(&mut self, piece: &Piece) -> Result<Record, SnapshotError> {
+        let mut frame = Vec::with_capacity(piece.body.bytes as usize);
+        piece.body.clone().read_to_end(&mut frame).map_err(SnapshotError::io("read", &piece.body.source.path))?;
+        let record = Record { file: None, offset: self.bytes, bytes: frame.len() as u64, ..piece.record() };
+        self.put(&frame)?;
+        Ok(record)
+    }
+
+    pub(super) fn put(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
+        if self.bytes + bytes.len() as u64 > self.room {
+            return Err(self.failed(ErrorKind::StorageFull.into()));
+        }
+        self.temp.file.write_all(bytes).map_err(|error| self.failed(error))?;
+        self.bytes += bytes.len() as u64;
+        Ok(())
+    }
+
+    /// The error that says that this file could not be written.
+    pub(super) fn failed(&self, error: io::Error) -> SnapshotError {
+        SnapshotError::io("write", &self.temp.path)(error)
+    }
+}
+
+/// Rows of a piece that is not full yet.
+#[derive(Default)]
+pub(super) struct Rows {
+    first: Option<Key>,
+    count: u64,
+    bytes: Vec<u8>,
+}
+
+impl Rows {
+    /// Whether they fill this part of a piece: 2 for half.
+    pub(super) fn fills(&self, part: u8) -> bool {
+        self.bytes.len() >= PIECE_BYTES / usize::from(part) || self.count >= PIECE_ROWS / u64::from(part)
+    }
+
+    pub(super) fn append(&mut self, later: Self) {
+        self.first = self.first.or(later.first);
+        self.count += later.count;
+        self.bytes.extend(later.bytes);
+    }
+
+    pub(super) fn push(&mut self, key: &Key, value: &[u8]) {
+        self.first.get_or_insert(*key);
+        self.count += 1;
+        let key = key.as_slice();
+        self.bytes.push(key.len() as u8);
+        self.bytes.extend_from_slice(key);
+        self.bytes.extend_from_slice(&(value.len() as u32).to_le_bytes());
+        self.bytes.extend_from_slice(value);
+    }
+}

@@ -1,0 +1,43 @@
+//! The lines of a snapshot's index, and of the lists of its bundles.
+
+use bravo_model::Key;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::name::SnapshotName;
+
+/// The snapshot in whose file something lies; none for the file that says so.
+pub(super) type InFile = Option<SnapshotName>;
+
+/// A line of an index that may have bundles.
+pub(super) type Line = (Record, Option<Bundled>);
+
+/// Where a piece lies, or the list of a bundle.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) file: InFile,
+    pub(super) offset: u64,
+    pub(super) bytes: u64,
+    /// Of a bundle, those of all its members.
+    pub(super) rows: u64,
+    #[serde(serialize_with = "write_key", deserialize_with = "read_key")]
+    pub(super) first: Key,
+    pub(super) hash: [u8; 32],
+}
+
+/// What an index says of a bundle beside its record.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Bundled {
+    pub(super) members: u16,
+    /// How many bytes they take in which file.
+    pub(super) files: Vec<(InFile, u64)>,
+}
+
+fn write_key<S: Serializer>(key: &Key, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_bytes(key.as_slice())
+}
+
+fn read_key<'de, D: Deserializer<'de>>(from: D) -> Result<Key, D::Error> {
+    let bytes = <&[u8]>::deserialize(from)?;
+    if bytes.len() > Key::BYTES_MAX { Err(D::Error::custom("a key is too long")) } else { Ok(Key::new(bytes)) }
+}

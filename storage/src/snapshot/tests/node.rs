@@ -1,0 +1,109 @@
+//! What the tests of pages and bundles work with.
+
+use std::sync::Arc;
+
+use bravo_model::{Key, Read, Txn, Value};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::super::*;
+use crate::state::{Frozen, LocalPages, MemoryEngine, Moment, SpillTable, StateOptions, StateStore};
+
+pub(super) const GROUP: u32 = 5;
+/// The table whose rows have a kilobyte; those of the others have a few bytes.
+pub(super) const LARGE: u8 = 2;
+
+pub(super) fn key(tag: u8, n: u32) -> Key {
+    Key::new(&[&[tag], n.to_be_bytes().as_slice()].concat())
+}
+
+/// Bytes that do not get smaller.
+pub(super) fn value(tag: u8, seed: u32) -> Value {
+    let mut bytes = vec![0; if tag == LARGE { 1_000 } else { seed as usize % 9 }];
+    StdRng::seed_from_u64(seed.into()).fill(bytes.as_mut_slice());
+    bytes.into()
+}
+
+/// A store with its snapshots, as a node has them.
+pub(super) struct Node {
+    pub(super) dir: tempfile::TempDir,
+    pub(super) engine: Arc<MemoryEngine>,
+    pub(super) store: StateStore,
+    pub(super) base: Option<Base>,
+    pub(super) may_bundle: bool,
+    index: u64,
+}
+
+impl Node {
+    pub(super) fn new(memory_bytes_max: u64) -> Self {
+        let options = StateOptions {
+            memory_bytes_max,
+            spill_order: vec![SpillTable::last(LARGE), SpillTable::oldest(1)],
+            cache: Arc::new(LocalPages::new(8)),
+            ..StateOptions::default()
+        };
+        let engine = Arc::new(MemoryEngine::new());
+        let store = StateStore::new(engine.clone(), options);
+        Self { dir: tempfile::tempdir().unwrap(), engine, store, base: None, may_bundle: true, index: 0 }
+    }
+
+    pub(super) fn put(&mut self, tag: u8, rows: impl Iterator<Item = u32>) {
+        rows.for_each(|n| self.store.put(key(tag, n), value(tag, n)));
+    }
+
+    pub(super) fn settle(&mut self) {
+        while self.store.maintain().more {}
+    }
+
+    pub(super) fn begin(&mut self, view: Frozen) -> (Unfinished, Moment) {
+        self.index += 1;
+        let name = SnapshotName::new(self.index, 1);
+        let begun = SnapshotWriter::begin(self.dir.path(), GROUP, name, b"", &view, self.base.as_ref()).unwrap();
+        self.store.divide(begun.first_keys().into_iter(), &view);
+        (begun, view.moment())
+    }
+
+    pub(super) fn finish(&mut self, (begun, moment): (Unfinished, Moment)) -> SnapshotFile {
+        let file = begun.finish().unwrap();
+        self.keep(file.clone(), moment);
+        file
+    }
+
+    fn keep(&mut self, file: SnapshotFile, moment: Moment) {
+        self.store.saved(Arc::new(file.clone()), moment);
+        self.base = Some(Base { file, moment, may_bundle: self.may_bundle });
+    }
+
+    pub(super) fn snapshot(&mut self) -> SnapshotFile {
+        let view = self.store.freeze();
+        let begun = self.begin(view);
+        self.finish(begun)
+    }
+
+    pub(super) fn restart(&mut self) {
+        let file = SnapshotFile::open(self.dir.path(), GROUP).unwrap().unwrap();
+        let mut next = self.store.successor();
+        file.fill(&mut next).unwrap();
+        self.store.replace(next);
+        let view = self.store.freeze();
+        self.store.divide(file.first_keys(), &view);
+        self.keep(file, view.moment());
+    }
+}
+
+pub(super) fn scanned(rows: &impl Read, from: &Key, to: &Key, max: usize) -> Vec<(Key, Value)> {
+    let mut found = Vec::new();
+    rows.scan(from, to, &mut |key, value| {
+        found.push((*key, value.clone()));
+        found.len() < max
+    });
+    found
+}
+
+pub(super) fn all(rows: &impl Read) -> Vec<(Key, Value)> {
+    scanned(rows, &Key::LOWEST, &Key::new(&[9]), usize::MAX)
+}
+
+pub(super) fn bundles_of(file: &SnapshotFile) -> impl Iterator<Item = &piece::Piece> {
+    file.pieces.iter().filter(|piece| piece.bundle.is_some())
+}
