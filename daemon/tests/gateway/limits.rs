@@ -114,3 +114,12 @@ async fn a_worker_that_leaves_while_it_waits_gets_nothing() {
     let leased = post("/api/v1/queues/abandoned/lease", r#"{"worker_id":"here","wait_ms":3000}"#).await.ok();
     assert_eq!(leased["jobs"].as_array().unwrap().len(), 1, "{leased}");
 }
+
+/// `.cargo/config.toml` sets this, by a name that another version of mimalloc could ignore.
+#[test]
+fn a_thread_takes_few_pages_back_from_the_allocator() {
+    let mut bravod = std::process::Command::new(env!("CARGO_BIN_EXE_bravod"));
+    let said =
+        String::from_utf8(bravod.arg("--version").env("MIMALLOC_VERBOSE", "1").output().unwrap().stderr).unwrap();
+    assert!(said.contains("'page_max_reclaim': 32"), "{said}");
+}
