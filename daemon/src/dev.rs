@@ -1,5 +1,6 @@
 //! `bravod dev`: a whole cluster in one process, to try things out.
 
+use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -76,7 +77,7 @@ async fn run_all(options: Options) -> anyhow::Result<()> {
     for config in configs {
         let is_encrypted = config.tls.as_ref().is_some_and(|tls| tls.public_cert.is_some());
         let scheme = if is_encrypted { "https" } else { "http" };
-        println!("node {} at {scheme}://{}", config.node.id, config.listen.public);
+        let _ = writeln!(std::io::stdout(), "node {} at {scheme}://{}", config.node.id, config.listen.public);
         let (telemetry, export, stop) = (telemetry.clone(), export.clone(), stop.clone());
         let first = config.node.id == 1;
         nodes.spawn(async move {

@@ -12,6 +12,8 @@
 //!  bravo-common     configuration, telemetry, background tasks
 //! ```
 
+#![deny(clippy::print_stdout, clippy::print_stderr, reason = "they panic when the reader has gone")]
+
 pub mod backup;
 pub mod check;
 pub mod dev;

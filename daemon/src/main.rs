@@ -1,5 +1,7 @@
 //! `bravod`: runs a node, checks a configuration, or runs an embedded cluster to try things out.
 
+#![deny(clippy::print_stdout, clippy::print_stderr, reason = "they panic when the reader has gone")]
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::LazyLock;
@@ -83,15 +85,15 @@ fn main() -> ExitCode {
             Ok(config) => finish(block_on(config.node.worker_threads, run::run(config))),
             Err(errors) => {
                 for error in errors {
-                    eprintln!("bravod: {error}");
+                    say_end(&error.to_string());
                 }
                 ExitCode::from(2)
             }
         },
         (None, None) => {
-            eprintln!(
-                "bravod: --config FILE or --data-dir DIR is needed (or a command: backup, check, dev, recover, \
-                 scaling-controller; see --help)"
+            say_end(
+                "--config FILE or --data-dir DIR is needed (or a command: backup, check, dev, recover, \
+                 scaling-controller; see --help)",
             );
             ExitCode::from(2)
         }

@@ -10,6 +10,7 @@ mod bulk;
 mod cancels;
 mod certificates;
 mod clocks;
+mod closed_output;
 mod damage;
 mod damaged_state;
 mod demo;

@@ -1,6 +1,6 @@
 //! `bravo bulk`: cancel, retry or redrive all that a filter takes.
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
 use bravo_client::json::{BulkBody, BulkProgress, JobAnswer, JobStateAnswer};
@@ -8,7 +8,7 @@ use bravo_client::{Client, Code, Error, Refusal};
 
 use crate::exit::Failure;
 use crate::global::Global;
-use crate::output::show;
+use crate::output::{remark, show};
 
 /// How often its job is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -35,7 +35,7 @@ pub(crate) async fn run(Args { action, kind, filter, detach }: Args, global: &Gl
     if detach {
         return show(global.output, &started, |started| format!("{}\n", started.id));
     }
-    eprintln!("job {0} does it; `bravo job cancel {0}` stops it", started.id);
+    remark(&format!("job {0} does it; `bravo job cancel {0}` stops it", started.id));
     let (job, progress) = follow(&client, &started.id).await?;
     show(global.output, &progress, |progress| format!("{}\n", counts(progress)))?;
     match job.state.0.as_str() {
@@ -56,7 +56,7 @@ async fn follow(client: &Client, id: &str) -> Result<(JobAnswer, BulkProgress), 
         let progress: BulkProgress = said.and_then(|text| serde_json::from_slice(&text.0).ok()).unwrap_or_default();
         let is_over = job.state.0.is_final();
         if is_watched {
-            eprint!("\r\x1b[K{}", if is_over { String::new() } else { counts(&progress) });
+            let _ = write!(std::io::stderr(), "\r\x1b[K{}", if is_over { String::new() } else { counts(&progress) });
         }
         if is_over {
             return Ok((job, progress));

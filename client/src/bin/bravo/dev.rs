@@ -15,6 +15,7 @@ use tokio::process::Child;
 use crate::exit::Failure;
 use crate::global::Global;
 use crate::guard::Guard;
+use crate::output::remark;
 use crate::worker::{Group, Signals};
 
 /// Between two looks at the files.
@@ -104,7 +105,7 @@ async fn restart_on_change(mut command: tokio::process::Command, folder: &Path) 
                 _ = looks.tick() => if sources(folder) != known { break false },
                 _ = child.wait(), if group.is_some() => {
                     group = None;
-                    eprintln!("bravo: the worker has ended; it starts again when a file changes");
+                    remark("bravo: the worker has ended; it starts again when a file changes");
                 }
             }
         };
@@ -114,7 +115,7 @@ async fn restart_on_change(mut command: tokio::process::Command, folder: &Path) 
         if is_stopped {
             return Ok(());
         }
-        eprintln!("bravo: a file has changed");
+        remark("bravo: a file has changed");
     }
 }
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use bravo_client::{Code, Error};
 
-use crate::output::printable;
+use crate::output::{printable, remark};
 
 /// Why a command failed; decides the exit code.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Failure {
             Self::Incomplete(text) => (4, text),
             Self::Exceeded(text) => (5, text),
         };
-        eprintln!("bravo: {}", printable(&text));
+        remark(&format!("bravo: {}", printable(&text)));
         ExitCode::from(code)
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Each command is one file with `Args` and `run`; the macro `commands!` lists them.
 
+#![deny(clippy::print_stdout, clippy::print_stderr, reason = "they panic when the reader has gone")]
+
 mod artifact;
 mod bench;
 mod bulk;

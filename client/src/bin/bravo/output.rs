@@ -81,6 +81,11 @@ pub(crate) fn put(text: &str) -> Result<bool, Failure> {
     }
 }
 
+/// Writes a line to stderr, if anybody still reads that.
+pub(crate) fn remark(line: &str) {
+    let _ = writeln!(std::io::stderr(), "{line}");
+}
+
 /// A cell that may be empty.
 pub(crate) fn or_dash<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())

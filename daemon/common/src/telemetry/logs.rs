@@ -3,7 +3,7 @@
 use super::TelemetryError;
 use super::copies::Copies;
 use crate::config::{Format, Level, Log};
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt;
@@ -17,7 +17,8 @@ static IS_JSON: AtomicBool = AtomicBool::new(false);
 /// the configuration where it is set.
 pub(super) fn init(log: &Log, rust_log: Option<&str>) -> Result<(), TelemetryError> {
     let filter = filter(log.level, rust_log)?;
-    let lines = fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    // A line that cannot be written is dropped. Reporting that on standard error too would panic.
+    let lines = fmt().log_internal_errors(false).with_env_filter(filter).with_writer(std::io::stderr);
     let installed = match log.format {
         Format::Text => lines.with_ansi(std::io::stderr().is_terminal()).finish().with(Copies).try_init(),
         Format::Json => lines.json().flatten_event(true).with_current_span(false).finish().with(Copies).try_init(),
@@ -35,7 +36,7 @@ pub fn say_end(detail: &str) {
     if IS_JSON.load(Ordering::Relaxed) {
         tracing::error!(detail, "bravod ends");
     } else {
-        eprintln!("bravod: {detail}");
+        let _ = writeln!(std::io::stderr(), "bravod: {detail}");
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, BufReader};
 use super::enqueue::{Args, is_json};
 use crate::exit::Failure;
 use crate::global::Format;
-use crate::output::show;
+use crate::output::{remark, show};
 use crate::text;
 
 /// Lines that go together, when they are there together.
@@ -45,7 +45,7 @@ struct Tally {
 impl Tally {
     fn refuse(&mut self, number: u64, why: &str) {
         self.refused += 1;
-        eprintln!("bravo: line {number}: {why}");
+        remark(&format!("bravo: line {number}: {why}"));
     }
 }
 
@@ -123,14 +123,14 @@ pub(super) async fn run(args: &Args, client: &Client, format: Format) -> Result<
     #[allow(clippy::cast_precision_loss)]
     let rate = tally.jobs as f64 / seconds.max(1e-9);
     match format {
-        Format::Table => eprintln!("{} jobs in {seconds:.2} s, {rate:.0} jobs/s", tally.jobs),
+        Format::Table => remark(&format!("{} jobs in {seconds:.2} s, {rate:.0} jobs/s", tally.jobs)),
         Format::Json => {
             let told = serde_json::json!({ "jobs": tally.jobs, "refused": tally.refused, "seconds": seconds });
             show(format, &told, |_| String::new())?;
         }
     }
     if failed.is_some() && !at_end {
-        eprintln!("bravo: lines after {number} were not read");
+        remark(&format!("bravo: lines after {number} were not read"));
     }
     match (failed, tally.refused) {
         (Some(failure), _) => Err(failure),
@@ -170,7 +170,7 @@ async fn settle(
         let Some((place, why)) = place_of(&error).filter(|(place, _)| *place < chunk.jobs.len()) else {
             let (first, last) = (chunk.numbers.first().unwrap_or(&0), chunk.numbers.last().unwrap_or(&0));
             let fate = if matches!(error, Error::Refused(_)) { "were not taken" } else { "may have been taken or not" };
-            eprintln!("bravo: lines {first} to {last} {fate}");
+            remark(&format!("bravo: lines {first} to {last} {fate}"));
             return Err(error.into());
         };
         chunk.jobs.remove(place);

@@ -7,7 +7,7 @@ use bravo_client::{Client, Code, Error, Timestamp};
 
 use crate::exit::Failure;
 use crate::global::Global;
-use crate::output::{Table, or_dash, show};
+use crate::output::{Table, or_dash, remark, show};
 
 #[derive(clap::Args)]
 pub(super) struct Expect {
@@ -72,7 +72,7 @@ pub(super) async fn expect(args: Expect, global: &Global) -> Result<(), Failure>
     let event = ScalingEventAnswer::from(client.put_scaling_event(body.into_message(args.agent_type, name)).await?);
     show(global.output, &event, |event| table(std::slice::from_ref(event)))?;
     if let Some(doubt) = doubt(&client, &event.agent_type).await {
-        eprintln!("bravo: {doubt}");
+        remark(&format!("bravo: {doubt}"));
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::exit::Failure;
 use crate::global::Global;
 use crate::guard::Guard;
+use crate::output::remark;
 use exec::Exec;
 pub(crate) use group::Group;
 
@@ -118,10 +119,10 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
         // The commands are killed with the tasks that wait for them.
         () = twice => return Err(Failure::No("ended at once; the jobs it held come back when their leases end".into())),
     };
-    eprintln!(
+    remark(&format!(
         "{} acked, {} nacked, {} lost, {} unconfirmed",
         summary.acked, summary.nacked, summary.lost, summary.unconfirmed
-    );
+    ));
     match summary.unconfirmed {
         0 => Ok(()),
         _ => Err(Failure::Unreachable("no server confirmed the last jobs".into())),
