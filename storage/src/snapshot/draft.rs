@@ -121,6 +121,20 @@ impl Draft {
         self.placed.iter().map(first).collect()
     }
 
+    /// Its pieces, without making a snapshot of them. The file loses its name, and is gone with the last piece in it.
+    pub(super) fn into_pieces(self, name: SnapshotName) -> Result<Vec<Piece>, SnapshotError> {
+        let own = Source::open(&self.frames.temp.path, name)?;
+        let mut pieces = Vec::with_capacity(self.placed.len());
+        for placed in self.placed {
+            match placed {
+                Placed::New(record) => pieces.push(Piece::of_line((record, None), |_| Ok(own.clone()))?),
+                Placed::Old(piece) => pieces.push(piece),
+                Placed::Bundle(members) => pieces.extend(members),
+            }
+        }
+        Ok(pieces)
+    }
+
     /// Takes over small files, writes lists and index, and publishes the file.
     pub(super) fn finish(mut self, name: SnapshotName) -> Result<SnapshotFile, SnapshotError> {
         assert!(self.cold.is_empty(), "the last piece ends a table, so it is not cold");

@@ -137,7 +137,7 @@ impl SnapshotFile {
     /// An error unless a start would find its files and read their index, or else a newer snapshot.
     pub fn check_files(&self) -> Result<(), SnapshotError> {
         let Err(error) = Self::open_unverified(self.path(), self.name()) else { return Ok(()) };
-        let names = temp::names(self.path().parent().unwrap_or(Path::new(".")), |_| {})?;
+        let names = temp::names(self.folder(), |_| {})?;
         if names.last().is_some_and(|newest| *newest > self.name()) { Ok(()) } else { Err(error) }
     }
 
@@ -159,6 +159,11 @@ impl SnapshotFile {
     /// Where it is.
     pub fn path(&self) -> &Path {
         &self.own.path
+    }
+
+    /// Where the snapshots of its group are.
+    pub(super) fn folder(&self) -> &Path {
+        self.path().parent().unwrap_or(Path::new("."))
     }
 
     /// The last entry in it.

@@ -20,6 +20,7 @@
 //! what came between.
 
 mod bundle;
+mod detach;
 mod draft;
 mod error;
 mod file;

@@ -19,7 +19,7 @@ impl SnapshotFile {
     }
 }
 
-fn fill(store: &mut StateStore, pieces: &[Piece]) -> Result<(), SnapshotError> {
+pub(super) fn fill(store: &mut StateStore, pieces: &[Piece]) -> Result<(), SnapshotError> {
     for (index, piece) in pieces.iter().enumerate() {
         let (end, is_bundle) = (pieces.get(index + 1).map(|next| next.first), piece.bundle.is_some());
         match end.filter(|end| end.tag() == piece.first.tag()) {

@@ -37,6 +37,11 @@ impl Temp {
             fs::create_dir_all(&folder).map_err(SnapshotError::io("create", &folder))?;
             sync_folder(dir)?;
         }
+        Self::create_in(folder, name)
+    }
+
+    /// The same in a group's folder that is there.
+    pub(super) fn create_in(folder: PathBuf, name: SnapshotName) -> Result<Self, SnapshotError> {
         let path = folder.join(format!("{name}.{}{SUFFIX}", NEXT.fetch_add(1, Ordering::Relaxed)));
         let _creation = CREATION.lock();
         let mut options = OpenOptions::new();

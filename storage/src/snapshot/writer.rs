@@ -55,9 +55,7 @@ impl SnapshotWriter {
         base: Option<&Base>,
     ) -> Result<Unfinished, SnapshotError> {
         std::fs::create_dir_all(dir).map_err(SnapshotError::io("create", dir))?;
-        let free = Space::of(dir).map_err(SnapshotError::io("ask for the free bytes of", dir))?.free;
-        // The log is written at the same time, and must not fail.
-        Self::begin_within(free / 4 * 3, dir, (group, name), meta, frozen, base)
+        Self::begin_within(room_in(dir)?, dir, (group, name), meta, frozen, base)
     }
 
     /// Like [`Self::begin`], in a file of so many bytes at most.
@@ -77,19 +75,21 @@ impl SnapshotWriter {
             // Nothing was applied since, and a file cannot lean on the one whose name it takes.
             return Ok(Unfinished(Stage::Same(base.file.clone())));
         }
-        let old = base.map_or(&[][..], |base| &base.file.pieces);
-        let has_bundles = base.is_some_and(|base| base.may_bundle) || old.iter().any(|piece| piece.bundle.is_some());
+        let has_bundles =
+            base.is_some_and(|base| base.may_bundle || base.file.pieces.iter().any(|piece| piece.bundle.is_some()));
         let version = if has_bundles { format::VERSION } else { format::VERSION_FLAT };
         let draft = Draft::new(Frames::new(Temp::create(dir, group, name)?, room)?, version, meta)?;
-        let mut pass = Pass { draft, frozen, unwritten: old.is_empty().then_some(Key::LOWEST) };
-        pass.over(old, Key::LOWEST, None, base.map(|base| base.moment))?;
-        pass.write_until(None)?;
-        Ok(Unfinished(Stage::Draft(name, Box::new(pass.draft))))
+        Ok(Unfinished(Stage::Draft(name, Box::new(Pass::run(draft, frozen, base)?))))
     }
 }
 
+/// The bytes that a new file may take. The log is written at the same time, and must not fail.
+pub(super) fn room_in(dir: &Path) -> Result<u64, SnapshotError> {
+    Ok(Space::of(dir).map_err(SnapshotError::io("ask for the free bytes of", dir))?.free / 4 * 3)
+}
+
 /// Goes through the pieces of the last snapshot: each is used again, or its rows are written anew.
-struct Pass<'a> {
+pub(super) struct Pass<'a> {
     draft: Draft,
     frozen: &'a Frozen,
     /// Where rows begin that are still to be written.
@@ -97,6 +97,15 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
+    /// Gives the draft all rows of the view, which must not be older than `base`.
+    pub(super) fn run(draft: Draft, frozen: &Frozen, base: Option<&Base>) -> Result<Draft, SnapshotError> {
+        let old = base.map_or(&[][..], |base| &base.file.pieces);
+        let mut pass = Pass { draft, frozen, unwritten: old.is_empty().then_some(Key::LOWEST) };
+        pass.over(old, Key::LOWEST, None, base.map(|base| base.moment))?;
+        pass.write_until(None)?;
+        Ok(pass.draft)
+    }
+
     /// The pieces cover the keys from `from` to before `to`. A store notes changes by the lines of the index, whose moment is
     /// `since`; a member of a bundle is known to be unchanged only while it stands in for its rows.
     fn over(

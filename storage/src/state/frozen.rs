@@ -12,7 +12,8 @@ use super::page_index::PageIndex;
 use super::reader::PageReader;
 
 /// All rows as they were when [`super::StateStore::freeze`] was called. Cheap to clone, and readable
-/// on any thread. While one is held nothing is spilled, so do not hold it for longer than needed.
+/// on any thread. While one is held nothing is spilled, so a reader that takes long
+/// [detaches](crate::snapshot::Base::detach) it.
 #[derive(Clone)]
 pub struct Frozen {
     view: Arc<View>,

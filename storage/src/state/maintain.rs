@@ -38,8 +38,9 @@ impl StateStore {
         self.options.memory_bytes_max = bytes_max;
     }
 
-    /// For whoever has just written: when memory is beyond its budget by more than a quarter, as while a log is
-    /// replayed and nobody calls [`StateStore::maintain`], rows are spilled until it holds no more than `before`.
+    /// For whoever has just written to a store that held `before` bytes: while memory is short, rows go that a snapshot has.
+    /// Beyond the budget by more than a quarter, as while a log is replayed and nobody calls [`StateStore::maintain`], others
+    /// are spilled too, until it holds no more than `before`.
     pub fn give_back(&mut self, before: u64) {
         self.keep_pace(before);
         let crowded = self.options.memory_bytes_max.saturating_add(self.options.memory_bytes_max / 4);

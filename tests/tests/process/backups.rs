@@ -10,6 +10,8 @@ use tokio::process::Command;
 
 const JOBS: usize = 60_000;
 const MIB: usize = 192;
+/// So that the backup has rows from memory and from snapshots.
+const LITTLE_MEMORY: &str = "memory_bytes_max = 16_777_216\n[raft]\nsnapshot_log_bytes_max = 4_194_304\n";
 
 /// The command line, with what it gets on standard input.
 fn bravo(procs: &Procs, node: usize, arguments: &[&str], input: String) -> impl Future<Output = Output> + use<> {
@@ -38,7 +40,7 @@ fn peak_mib(procs: &Procs, node: usize) -> u64 {
 
 /// A cluster with many jobs and a large artifact, which goes on taking jobs while it is backed up.
 async fn back_up(folder: &Path) {
-    let procs = Procs::start(Options::default()).await.unwrap();
+    let procs = Procs::start(Options { config: LITTLE_MEMORY.to_owned(), ..Options::default() }).await.unwrap();
     let mut noise = vec![0; MIB << 20];
     rand::Rng::fill(&mut rand::rng(), &mut noise[..]);
     std::fs::write(folder.join("large"), noise).unwrap();
@@ -53,6 +55,7 @@ async fn back_up(folder: &Path) {
     let grown = peak_mib(&procs, 1) - before;
     eprintln!("a backup of {} MiB took {grown} MiB", std::fs::metadata(file).unwrap().len() >> 20);
     assert!(grown < 150, "{grown} MiB");
+    assert!(!procs.nodes[1].said().contains("stays in memory"), "{}", procs.story());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use bravo_client::Client;
 use bravo_tests::process::fault::{flip_bit, frames, last_written, log_segments};
 use bravo_tests::process::{Load, LoadOptions, Options, Procs, Recorder, Task, judge};
 
@@ -19,8 +20,8 @@ async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
     }
 }
 
-async fn start(queue: &str) -> (Procs, Recorder) {
-    let procs = Procs::start(Options { partitions: 1, config: CONFIG.into(), ..Options::default() }).await.unwrap();
+async fn start(queue: &str, config: &str) -> (Procs, Recorder) {
+    let procs = Procs::start(Options { partitions: 1, config: config.into(), ..Options::default() }).await.unwrap();
     let recorder = Recorder::new(&procs.rest, queue);
     recorder.configure(procs.nodes[0].public).await.unwrap();
     (procs, recorder)
@@ -75,7 +76,7 @@ async fn repaired(procs: &Procs, index: usize, count: usize) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_running_node_repairs_its_log_and_its_snapshots() {
-    let (mut procs, recorder) = start("running").await;
+    let (mut procs, recorder) = start("running", CONFIG).await;
     fill(&procs, &recorder, "large", 110).await;
     let victim = procs.leader(0).await.unwrap();
     let data = procs.nodes[victim].data.clone();
@@ -119,7 +120,7 @@ async fn a_running_node_repairs_its_log_and_its_snapshots() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_snapshot_is_damaged_or_gone_fetches_one_when_it_starts() {
-    let (mut procs, recorder) = start("stopped").await;
+    let (mut procs, recorder) = start("stopped", CONFIG).await;
     fill(&procs, &recorder, "before", 15).await;
     let data = procs.nodes[2].data.clone();
     let is_whole = |file: &PathBuf| file.extension().is_some_and(|extension| extension == "snap");
@@ -139,4 +140,28 @@ async fn a_node_whose_snapshot_is_damaged_or_gone_fetches_one_when_it_starts() {
     procs.nodes[2].start().unwrap();
     assert!(repaired(&procs, 2, 2).await.starts_with("partition 0: from node "));
     judge(&mut procs, &recorder, 15).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_that_meets_a_damaged_snapshot_fails_and_has_it_repaired() {
+    let never_checked = CONFIG.replace("scrub_interval_ms = 300", "scrub_interval_ms = 0");
+    let (procs, recorder) = start("backed-up", &never_checked).await;
+    fill(&procs, &recorder, "large", 110).await;
+    let victim = (procs.leader(0).await.unwrap() + 1) % procs.nodes.len();
+    let node = &procs.nodes[victim];
+    let client = Client::builder().server(format!("http://{}", node.public)).deadline(PATIENCE).build().unwrap();
+    let is_backed_up = async || client.backup(tokio::io::sink()).await.is_ok();
+    until("a backup, and no snapshot meanwhile", async || {
+        let before = files(&node.data.join("snapshot/1"));
+        let is_done = is_backed_up().await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let are_whole = before.iter().all(|file| file.extension().is_some_and(|extension| extension == "snap"));
+        is_done && are_whole && before == files(&node.data.join("snapshot/1"))
+    })
+    .await;
+
+    damage_snapshot(&node.data, 1);
+    assert!(!is_backed_up().await);
+    assert!(repaired(&procs, victim, 1).await.starts_with("partition 0: from node "));
+    until("a backup", is_backed_up).await;
 }

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedMutexGuard;
 
+use super::long_view::LongView;
 use super::replica::{Replica, Tracer};
 use crate::raft_types::alias::{LogId, Snapshot, SnapshotMeta, StoredMembership};
 use crate::raft_types::stored;
@@ -101,8 +102,8 @@ impl Machine {
     }
 
     /// The last entry that was applied, and the state as of it.
-    pub(super) fn freeze(&self) -> (u64, Frozen) {
-        (self.applied.map_or(0, |id| id.index), self.replica.state.write().freeze())
+    pub(super) fn freeze(&self) -> (u64, LongView) {
+        (self.applied.map_or(0, |id| id.index), LongView::of(&self.replica, &self.newest))
     }
 
     /// Whether snapshots are postponed because the disk is full. None is begun meanwhile, since a frozen view that

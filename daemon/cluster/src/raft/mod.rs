@@ -11,6 +11,7 @@ pub mod heartbeat;
 mod leader;
 mod lease;
 pub mod log;
+pub mod long_view;
 pub mod machine;
 pub mod maintenance;
 pub mod moment;

@@ -4,11 +4,11 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use bravo_model::Time;
-use bravo_storage::state::Frozen;
 use openraft::EntryPayload;
 
 use super::group::Group;
 use super::log::RaftLog;
+use super::long_view::LongView;
 use crate::raft_types::Batch;
 
 /// All that was acknowledged before a time is in the log up to an entry, and that entry is committed.
@@ -41,7 +41,7 @@ impl Group {
     }
 
     /// The state, and exactly the last entry in it; none if the group has stopped, or its rows here may be wrong.
-    pub async fn freeze(&self) -> Option<(u64, Frozen)> {
+    pub async fn freeze(&self) -> Option<(u64, LongView)> {
         if self.replica.is_set_aside() {
             return None;
         }

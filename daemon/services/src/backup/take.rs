@@ -11,6 +11,7 @@ use bravo_api::json::MissingArtifacts;
 use bravo_cluster::Cluster;
 use bravo_cluster::protocol::queries;
 use bravo_cluster::raft::group::Group;
+use bravo_cluster::raft::long_view::LongView;
 use bravo_common::ids::META_GROUP;
 use bravo_model::{Code, Refusal, rules};
 use bravo_storage::state::Frozen;
@@ -124,14 +125,14 @@ impl Backups {
     }
 
     /// The group's state with all that was acknowledged before this call.
-    async fn freeze(&self, group: &Group) -> Result<Frozen, Refusal> {
+    async fn freeze(&self, group: &Group) -> Result<LongView, Refusal> {
         let index = self.applied_at_leader(group).await?;
         let late = |_| Refusal::retry_after(Code::NoLeader, "this node lags behind the others", 1_000);
         tokio::time::timeout(CATCH_UP, group.replica.wait_applied(index)).await.map_err(late)?;
         if group.replica.is_set_aside() && !group.replica.is_leader() {
             return Err(Refusal::retry_after(Code::NoLeader, "this node is being repaired; ask another one", 1_000));
         }
-        Ok(group.replica.state.write().freeze())
+        Ok(group.long_view())
     }
 }
 
@@ -214,16 +215,16 @@ impl Stage {
     async fn fill(self, backups: &Backups, mut list: List) -> Result<(Encoder, List), Refusal> {
         let (mut stage, cluster) = (self, &backups.cluster);
         for group in cluster.job_groups().chain(cluster.groups().first()) {
-            let (frozen, id) = (backups.freeze(group).await?, group.replica.group);
-            (stage, list) = blocking(move || {
-                each_part(id, &frozen, &mut |part| stage.put(part))?;
+            let (view, id) = (backups.freeze(group).await?, group.replica.group);
+            let copy = move |rows: &Frozen| {
+                each_part(id, rows, &mut |part| stage.put(part))?;
                 if id != META_GROUP {
-                    list.note(id, &frozen)?;
+                    list.note(id, rows)?;
                 }
-                frozen.health().map_err(|error| failed(&error))?;
+                rows.health().map_err(|error| failed(&error))?;
                 Ok((stage, list))
-            })
-            .await?;
+            };
+            (stage, list) = blocking(move || view.read(copy)).await?;
         }
         Ok((stage.encoder, list))
     }

@@ -1,4 +1,5 @@
 mod bundles;
+mod detached;
 mod files;
 mod node;
 mod pages;

@@ -54,6 +54,7 @@ fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_ma
         // Where less is written, more is bundled.
         let busy = if seed % 3 == 2 { 25 } else { 70 };
         let (mut held, mut in_pieces, mut in_engine, mut bundles) = (None, 0, 0, 0);
+        let mut detached = Vec::new();
         for step in 0..600 {
             match rng.random_range(if step < 200 { 0 } else { 70 - busy }..100) {
                 0..70 => {
@@ -70,6 +71,9 @@ fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_ma
                     // Now and then the store has gone on while the snapshot was written.
                     let (view, then) = held.take().unwrap_or_else(|| (node.store.freeze(), plain.clone()));
                     assert_eq!(all(&view), all(&then), "seed {seed}");
+                    if let Some(base) = node.base.as_ref().filter(|_| step % 8 == 0) {
+                        detached.push((base.detach(&view).unwrap(), view.digest().unwrap()));
+                    }
                     let begun = node.begin(view);
                     for _ in 0..rng.random_range(0..3) {
                         change_or_read(&mut node, &mut plain, &mut rng);
@@ -100,6 +104,7 @@ fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_ma
         node.settle();
         node.store.health().unwrap();
         assert_eq!((node.store.bytes(), node.engine.len()), (0, 0), "seed {seed}");
+        assert!(detached.iter().all(|(view, digest)| view.digest().unwrap() == *digest), "seed {seed}");
     }
 }
 

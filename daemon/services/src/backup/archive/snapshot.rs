@@ -1,5 +1,5 @@
-//! Writes a snapshot of a group into the archive. Its rows go to a file here first, since a state that is held for a slow
-//! target grows.
+//! Writes a snapshot of a group into the archive. Its rows go to a file here first, since a view that waits for a slow
+//! target holds memory or old snapshots.
 
 use std::fs::File;
 use std::io::Write;
@@ -40,11 +40,12 @@ impl Archived {
         let _turn = self.archiver.turn.lock().await;
         let Some(committed) = self.group.committed().await else { return Ok(None) };
         let Some((index, rows)) = self.group.freeze().await else { return Ok(None) };
-        if view::is_restoring(&rows) {
+        if view::is_restoring(rows.peek()) {
             return Ok(None);
         }
-        let (group, dir, from) = (self.group.clone(), self.archiver.dir.clone(), view::now(&rows));
-        let Staged { file, pieces, chunks } = blocking(move || Ok(Staged::of(&group, &rows, &dir)?)).await?;
+        let (group, dir, from) = (self.group.clone(), self.archiver.dir.clone(), view::now(rows.peek()));
+        let Staged { file, pieces, chunks } =
+            blocking(move || Ok(rows.read(|rows| Staged::of(&group, rows, &dir))?)).await?;
         let of = Snapshot { index, from, made: committed.at, pieces: pieces.len() as u64 + 1 };
         let id = self.group.replica.group;
         let hashes = self.put_new_chunks(files, &chunks, index).await?;
