@@ -12,9 +12,11 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any
 
 from cluster import QUEUE, Cluster
+from turns import PATIENT, change, take_turns
+
+ROUND_SECONDS = 4
 
 
 @contextmanager
@@ -37,16 +39,24 @@ def backups(cluster: Cluster) -> Iterator[None]:
         list(taking)
 
 
-def compare(title: str, few: Cluster, full: Cluster, rounds: int, rate: str, *options: object) -> None:
-    found: dict[Cluster, list[dict[str, Any]]] = {few: [], full: []}
+def fill(cluster: Cluster, jobs: int) -> float:
+    """Adds to the backlog as fast as it goes; returns the seconds that it took."""
+    began = time.monotonic()
+    one = ("--rate", 1, "--seconds", 1, "--warmup", 0, "--batch", 1)
+    cluster.bravo("bench", "--mode", "enqueue", "--queue", QUEUE, "--preload", jobs, *one)
+    return time.monotonic() - began
+
+
+def compare(title: str, few: Cluster, full: Cluster, rounds: int, *options: str) -> None:
+    found = []
     for turn in range(rounds):
-        for cluster in (few, full) if turn % 2 else (full, few):
-            found[cluster].append(cluster.bench("--seconds", 4, "--warmup", 1, *options))
-            if cluster is few:
-                few.bravo("queue", "purge", QUEUE)
-    for what in (rate, "daemon_cpu_seconds_per_100k_jobs"):
-        without, having = (statistics.median(report[what] for report in reports) for reports in found.values())
-        print(f"{title}, {what}: {having:.1f} with the backlog, {without:.1f} without: {having / without - 1:+.0%}")
+        order = (few, full) if turn % 2 else (full, few)
+        found.append(take_turns({cluster: ["--batch", "64", *options] for cluster in order}, ROUND_SECONDS))
+        few.bravo("queue", "purge", QUEUE)
+    for figure, name in enumerate(("jobs/s", "CPU-s per 100,000")):
+        pairs = [(speeds[full][figure], speeds[few][figure]) for speeds in found]
+        having, without = map(statistics.mean, zip(*pairs, strict=True))
+        print(f"{title}, {name}: {having:.1f} with the backlog, {without:.1f} without: {change(pairs)}", flush=True)
 
 
 def main() -> None:
@@ -58,22 +68,20 @@ def main() -> None:
     parser.add_argument("--port", type=int, default=17700)
     args = parser.parse_args()
     with ExitStack() as stack:
-        full = Cluster(args.programs.resolve(), args.port, args.nodes, stack)
+        full = Cluster(args.programs.resolve(), args.port, args.nodes, stack, PATIENT)
         for tenth in range(1, 11):
-            began = time.monotonic()
-            one = ("--rate", 1, "--seconds", 1, "--warmup", 0, "--batch", 1)
-            full.bravo("bench", "--mode", "enqueue", "--queue", QUEUE, "--preload", args.jobs // 10, *one)
-            took = f"{time.monotonic() - began:.1f} s"
+            took = f"{fill(full, args.jobs // 10):.1f} s"
             print(f"{args.jobs // 10 * tenth} jobs: {took}, memory {full.memory_mib()} MiB, disk {full.disk_mib()} MiB")
         if args.rounds:
-            few = Cluster(args.programs.resolve(), args.port + 100, args.nodes, stack)
-            compare("another queue", few, full, args.rounds, "finished_per_second")
-            compare("enqueues", few, full, args.rounds, "enqueued_per_second", "--mode", "enqueue", "--queue", QUEUE)
+            few = Cluster(args.programs.resolve(), args.port + 100, args.nodes, stack, PATIENT)
+            compare("another queue", few, full, args.rounds)
+            compare("enqueues", few, full, args.rounds, "--mode", "enqueue", "--queue", QUEUE)
         print(f"memory {full.memory_mib()} MiB")
         print("a killed node is ready after", ", ".join(f"{full.restart_s(id):.1f} s" for id in full.urls))
         print(f"the backlog is worked off at {full.work_off():.0f} jobs/s; memory {full.memory_mib()} MiB")
         with backups(full):
             print(f"while each node takes backups, at {full.work_off():.0f} jobs/s; memory {full.memory_mib()} MiB")
+            print(f"and a fifth more is enqueued in {fill(full, args.jobs // 5):.1f} s; memory {full.memory_mib()} MiB")
 
 
 if __name__ == "__main__":

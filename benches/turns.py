@@ -53,7 +53,8 @@ class Load:
         report = json.loads(self.process.communicate()[0])
         if report["errors"]:
             raise SystemExit(f"calls failed: {report['errors']}")
-        return Speed(report["finished_per_second"] * self.among, report["daemon_cpu_seconds_per_100k_jobs"])
+        rate = report["enqueued_per_second" if report["mode"] == "enqueue" else "finished_per_second"]
+        return Speed(rate * self.among, report["daemon_cpu_seconds_per_100k_jobs"])
 
 
 def take_turns(options: dict[Cluster, list[str]], seconds: int) -> dict[Cluster, Speed]:
@@ -74,4 +75,5 @@ def take_turns(options: dict[Cluster, list[str]], seconds: int) -> dict[Cluster,
 def change(pairs: list[tuple[float, float]]) -> str:
     """How the first of each pair differs from the second, with the standard error of that over the rounds."""
     changes = [figure / other - 1 for figure, other in pairs]
-    return f"{statistics.mean(changes):+.1%} ± {statistics.stdev(changes) / len(changes) ** 0.5:.1%}"
+    error = f" ± {statistics.stdev(changes) / len(changes) ** 0.5:.1%}" if len(changes) > 1 else ""
+    return f"{statistics.mean(changes):+.1%}{error}"
