@@ -19,25 +19,36 @@ async fn read(node: usize, path: &str) {
     assert!(answer.json()["as_of"].is_string(), "{}", answer.text);
 }
 
+async fn percent_by_replicas(kind: &str, path: &str) -> f64 {
+    let before = (served(kind, "replica").await, served(kind, "leader").await);
+    for n in 0..150 {
+        read(n % 3, path).await;
+    }
+    let replicas = (served(kind, "replica").await - before.0) as f64;
+    let leaders = (served(kind, "leader").await - before.1) as f64;
+    assert!(replicas + leaders >= 150.0, "{kind}: {replicas} and {leaders}");
+    100.0 * replicas / (replicas + leaders)
+}
+
 #[tokio::test]
 async fn lists_are_answered_by_replicas_and_leaders_as_configured() {
+    let deadline = Instant::now() + Duration::from_secs(300);
     for (kind, path, percent) in [
         ("template_search", "/api/v1/templates?q=x", 80.0),
         ("analytics", "/api/v1/jobs?queue=nothing", 100.0),
         ("workflow_status", "/api/v1/workflows?project_id=nothing", 60.0),
         ("agent_metrics", "/api/v1/queues", 90.0),
     ] {
-        let before = (served(kind, "replica").await, served(kind, "leader").await);
-        for n in 0..150 {
-            read(n % 3, path).await;
+        // A node lists from the leader what it has just had written. Other tests do that too and count in the same metrics,
+        // so the share is too low until they pause.
+        loop {
+            let share = percent_by_replicas(kind, path).await;
+            assert!(share < percent + 2.0, "{kind}: {share:.1} % by replicas");
+            if share >= percent - 10.0 {
+                break;
+            }
+            assert!(Instant::now() < deadline, "{kind}: only {share:.1} % by replicas");
         }
-        let replicas = (served(kind, "replica").await - before.0) as f64;
-        let leaders = (served(kind, "leader").await - before.1) as f64;
-        let share = 100.0 * replicas / (replicas + leaders);
-        // Other tests read too, which changes no share; they write too, and what a node has just had written in a
-        // partition it lists from the leader, as it does where a replica is behind for a moment.
-        assert!(replicas + leaders >= 150.0, "{kind}: {replicas} and {leaders}");
-        assert!((percent - 30.0..percent + 2.0).contains(&share), "{kind}: {share:.1} % by replicas");
     }
 }
 
