@@ -1,4 +1,4 @@
-//! Whoever read a program's output has gone, or its log's disk is full.
+//! Whoever read a program's output has gone.
 
 use std::process::Stdio;
 use std::time::Duration;

@@ -90,7 +90,8 @@ impl Dialling {
     }
 
     /// Whether a node opens such a stream that belongs to another cluster, as far as can be told: two of one name may both
-    /// count it among their founders. Who leads or would like to knows its cluster's number; others may ask before they do.
+    /// count it among their founders. Who leads or would like to must name its cluster's number; others may ask before they
+    /// know it. The server excepts a founder whose control stream it has already let in.
     pub(super) fn is_foreign(&self, cluster: u64, kind: StreamKind) -> bool {
         let may_not_know = matches!(kind, StreamKind::Client | StreamKind::Chunks);
         let own = self.cluster();
