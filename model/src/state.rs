@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::Time;
 use crate::apply::Hooks;
-use crate::apply::workflow::Step;
+use crate::apply::workflow::{Parsed, Step};
 use crate::command::QueueDefinition;
 use crate::encoding;
 use crate::happened::Happened;
@@ -26,8 +26,6 @@ use crate::table::{self, tag};
 use crate::trace::Tracing;
 use crate::txn::{Key, Read, Txn, Value};
 use crate::webhook;
-use crate::workflow::TaskRef;
-use crate::workflow::expression::Scope;
 
 /// A queue's rows, and whether they changed.
 #[derive(Clone, Debug)]
@@ -71,8 +69,8 @@ pub(crate) struct State<'a> {
     pub(crate) made: usize,
     /// The work of expressions that the present command has run.
     pub(crate) spent: u64,
-    /// What the items of a task can see, while the present command begins some.
-    pub(crate) items_see: Option<(TaskRef, Scope)>,
+    /// What the present command has parsed for expressions.
+    pub(crate) parsed: Parsed,
     /// Workflows that may be over for good, to be packed when the command is done.
     pub(crate) over: Vec<u64>,
     /// What the entry did, if anybody watches.
@@ -135,7 +133,7 @@ impl<'a> State<'a> {
             steps: VecDeque::new(),
             made: 0,
             spent: 0,
-            items_see: None,
+            parsed: Parsed::default(),
             over: Vec::new(),
             happened: None,
             tracing: None,

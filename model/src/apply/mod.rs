@@ -253,7 +253,14 @@ impl State<'_> {
         let job = self.job_asked(seq).ok_or(Code::NotFound)?;
         let held = job.state == JobState::Leased && job.lease_token == token;
         let running = job.lease_expires_at.is_some_and(|end| end > self.now());
-        if held && running { Ok(job) } else { Err(Code::LeaseLost) }
+        if held && running && !self.is_closed_to_caller(&job.queue) { Ok(job) } else { Err(Code::LeaseLost) }
+    }
+
+    /// Only the nodes lease from reserved queues, and tokens are easy to guess.
+    fn is_closed_to_caller(&self, queue: &Name) -> bool {
+        self.scope.is_some()
+            && self.rules >= crate::rules::RESERVED_LEASES
+            && [crate::webhook::QUEUE, crate::bulk::QUEUE].contains(&queue.as_str())
     }
 
     /// The token that was given. With the bug it is the job's present one, whichever was given.

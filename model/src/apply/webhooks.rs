@@ -515,4 +515,18 @@ mod tests {
         world.add(|_| {});
         assert!(world.deliveries().is_empty());
     }
+
+    #[test]
+    fn a_worker_of_a_project_cannot_end_the_delivery_that_a_node_holds() {
+        for (rules, mut world) in (1..).zip(World::by_all_rules()) {
+            world.ask(set(subscription(&["*"])));
+            world.ask(Command::Enqueue(vec![new_job()]));
+            let seq = world.lease_deliveries()[0];
+            let ack = Command::Ack(vec![Ack { seq, token: world.job(seq).lease_token, result: None }]);
+            world.run(&Envelope { scope: Some(name("p")), ..Envelope::plain(ack.clone()) });
+            assert_eq!(world.job(seq).state == JobState::Leased, rules >= crate::rules::RESERVED_LEASES);
+            world.ask(ack);
+            assert_eq!(world.job(seq).state, JobState::Succeeded);
+        }
+    }
 }

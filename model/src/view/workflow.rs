@@ -167,8 +167,10 @@ fn show_job(rows: &impl Read, task: &mut Task) -> bool {
 fn shown(workflow: &Workflow, spec: &NewTask, task: &Task, leased: bool) -> TaskState {
     let over = workflow.status.is_final() || workflow.phase != Phase::Forward;
     let on_failure = workflow.phase == Phase::OnFailure && spec.action.job().is_some();
+    let has_parts = matches!(spec.action, Action::Workflow { .. }) && task.items.is_none_or(|items| items.running > 0);
+    let part_ends = has_parts && workflow.phase == Phase::Ending && !workflow.status.is_final();
     match task.state {
-        TaskState::Running if leased => TaskState::Running,
+        TaskState::Running if leased || part_ends => TaskState::Running,
         TaskState::Running if on_failure && !workflow.status.is_final() => TaskState::Ready,
         TaskState::Waiting | TaskState::Ready | TaskState::Running if over => TaskState::Cancelled,
         TaskState::Running if task.job.is_some() => TaskState::Ready,

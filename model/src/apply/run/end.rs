@@ -67,7 +67,11 @@ impl State<'_> {
     /// Has such a run hear of the cancel from its next worker.
     pub(in crate::apply) fn wake_to_clean_up(&mut self, old: &Job) {
         let Some(mut run) = self.run_of(old.seq).filter(|_| !old.cancel_requested) else { return };
-        let asked = Job { cancel_requested: true, ..old.clone() };
+        let mut asked = Job { cancel_requested: true, ..old.clone() };
+        let pauses = old.state == JobState::Scheduled && run.gathers_until != Some(old.run_at);
+        if pauses && self.rules >= rules::PROMPT_CLEAN_UPS {
+            self.wait_until(&mut asked, self.now());
+        }
         self.transition(Some(old), Some(&asked));
         if run.is_parked {
             self.wake_run(&asked, &mut run, false);

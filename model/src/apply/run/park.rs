@@ -209,6 +209,17 @@ mod tests {
     }
 
     #[test]
+    fn a_clean_up_does_not_wait_for_the_next_attempt() {
+        let mut world = World::new();
+        let seq = world.leased(|_| {});
+        world.raise(crate::rules::NEWEST);
+        world.park_as(seq, vec![pause("p", 0)], |park| park.cleans_up = true).unwrap();
+        world.nack(seq, Some(3_600_000), false).unwrap();
+        assert_eq!(world.ask(Command::Cancel(seq)), Reply::State(JobState::Ready));
+        assert_eq!(world.lease(1), [seq]);
+    }
+
+    #[test]
     fn waits_that_could_not_end_are_refused() {
         let mut world = World::new();
         let seq = world.leased(|_| {});

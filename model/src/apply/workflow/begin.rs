@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::start::TASK_ROWS_BYTES;
 use super::{Ending, Step};
 use crate::command::NewJob;
 use crate::id::Name;
@@ -10,7 +11,7 @@ use crate::limits;
 use crate::rules;
 use crate::state::State;
 use crate::table::{self, tag};
-use crate::workflow::expression::{self, References, Scope};
+use crate::workflow::expression::{self, Scope};
 use crate::workflow::{Action, EventKind, Items, NewTask, Phase, Status, Task, TaskJob, TaskRef, TaskState, Workers};
 
 impl State<'_> {
@@ -74,42 +75,6 @@ impl State<'_> {
         Ok(true)
     }
 
-    /// What all items of a list can see, read once for those that begin together: it may be as large as the list.
-    fn scope_of_items(&mut self, at: TaskRef, spec: &NewTask) -> Result<Scope, String> {
-        if let Some((of, scope)) = &self.items_see
-            && *of == at.task()
-        {
-            return Ok(scope.clone());
-        }
-        let scope = self.scope(at, spec, &spec.references_of_item()?)?;
-        self.items_see = Some((at.task(), scope.clone()));
-        Ok(scope)
-    }
-
-    /// What the task's expressions can see of what they look at.
-    pub(super) fn scope(&self, at: TaskRef, spec: &NewTask, references: &References) -> Result<Scope, String> {
-        let mut scope = Scope::by(self.rules);
-        if references.variables.contains("input") {
-            scope.set("input", &self.txn.get(&table::by_seq(tag::INPUT, at.workflow)).unwrap_or_default());
-        }
-        if references.any_task() {
-            let mut ids = references.tasks.clone();
-            if references.all_tasks {
-                // Whatever undoes a task comes after it.
-                let itself = (at.item == TaskRef::UNDO).then_some(&spec.id);
-                ids.extend(spec.depends_on.iter().chain(itself).map(|id| id.as_str().to_owned()));
-            }
-            let mut results = Vec::with_capacity(ids.len());
-            for id in &ids {
-                let of = self.task_named(at.workflow, id).map(|place| TaskRef::whole(at.workflow, place));
-                let result = of.map(|of| self.result(of)).transpose();
-                results.push((id.as_str(), result.map_err(|detail| format!("tasks.{id}.result: {detail}"))?));
-            }
-            scope.set_results(results);
-        }
-        Ok(scope)
-    }
-
     /// The first time: makes the items. Again after a retry: goes on with those that are held.
     fn begin_items(&mut self, at: TaskRef, mut task: Task, foreach: &str, scope: &Scope) -> Result<(), String> {
         if task.items.is_none() {
@@ -125,6 +90,9 @@ impl State<'_> {
                 let item_at = TaskRef { item: n, ..at };
                 self.put_text(table::of_task(tag::ITEM, item_at), item);
                 self.mark(table::of_task(tag::HELD, item_at));
+            }
+            if self.rules >= rules::COUNTED_READS {
+                self.made += items.iter().map(|item| item.len() + TASK_ROWS_BYTES).sum::<usize>();
             }
             task.items = Some(Items { total, ..Items::default() });
         }

@@ -7,6 +7,7 @@ use crate::apply::nack::cut;
 use crate::job::JobState;
 use crate::limits;
 use crate::reply::Effect;
+use crate::rules;
 use crate::state::State;
 use crate::table::{self, tag};
 use crate::workflow::{EventKind, Phase, Status, Task, TaskRef, TaskState, Workflow};
@@ -108,9 +109,8 @@ impl State<'_> {
         }
         match ending {
             Ending::Failed(error) => {
-                let error = format!("item {}: {error}", at.item - 1);
                 // The workflow fails with it, and stops the others.
-                self.end(whole, Ending::Failed(error));
+                self.end(whole, Ending::Failed(error_of_task(at, error)));
             }
             _ if items.done >= items.total => self.steps.push_back(Step::Ended(whole, Ending::Passed(None))),
             _ => self.fill(whole),
@@ -130,12 +130,17 @@ impl State<'_> {
     pub(super) fn result(&self, at: TaskRef) -> Result<Bytes, String> {
         match self.txn.get(&table::of_task(tag::OUTPUT, at)) {
             Some(result) => Ok(result),
-            None if self.task(at).gave_too_much() => Err(format!(
-                "what its parts gave has more than {} bytes, and is read one by one",
-                limits::RESULT_LIST_BYTES_MAX
-            )),
+            None if self.task(at).gave_too_much() => Err(too_much()),
             None => Ok(Bytes::from_static(b"null")),
         }
+    }
+
+    /// The same for a compensation. A list that is partly done has a result by then, unless that is too much.
+    pub(super) fn result_to_undo(&self, at: TaskRef) -> Result<Bytes, String> {
+        if self.rules >= rules::CLEAN_ENDS && self.task(at).items.is_some_and(|items| items.done > 0) {
+            return self.txn.get(&table::of_task(tag::OUTPUT, at)).ok_or_else(too_much);
+        }
+        self.result(at)
     }
 
     /// The results of items as one list, with null for those that have none; none if it would be too long.
@@ -166,6 +171,9 @@ impl State<'_> {
             workflow.phase = Phase::Ending;
             self.set_status(&mut workflow, Status::Running);
             self.put_workflow(&workflow);
+            if self.rules >= rules::PARTS_IN_STEP && workflow.parent.is_some() {
+                self.steps.push_front(Step::PartFails(seq));
+            }
         } else {
             self.close_workflow(workflow, Status::Failed);
         }
@@ -188,8 +196,15 @@ impl State<'_> {
         }
         match workflow.phase {
             Phase::Forward if workflow.open == 0 => self.close_workflow(workflow, Status::Succeeded),
-            Phase::Ending if workflow.running == 0 && self.steps.iter().all(|step| !ends(step, seq)) => {
-                self.undo_next(workflow);
+            Phase::Ending if workflow.running == 0 && !self.has_end_to_come(seq) => {
+                if self.finished_after_all(&workflow) {
+                    self.close_workflow(
+                        Workflow { phase: Phase::Forward, error: None, failed_task: None, ..workflow },
+                        Status::Succeeded,
+                    );
+                } else {
+                    self.undo_next(workflow);
+                }
             }
             _ => {}
         }
@@ -221,6 +236,9 @@ impl State<'_> {
                 let is_wanted = self.phase(parent.workflow) == Some(Phase::Forward);
                 let ending = match status {
                     Status::Succeeded => Ending::Passed(self.results(&workflow)),
+                    Status::Failed if self.rules >= rules::PARTS_IN_STEP && !is_wanted => {
+                        self.task(parent).error.map_or(Ending::Cancelled, Ending::Failed)
+                    }
                     _ if !is_wanted => Ending::Cancelled,
                     Status::Failed => Ending::Failed(workflow.error.unwrap_or_else(|| "its workflow failed".into())),
                     _ => Ending::Failed("its workflow was cancelled".into()),
@@ -277,7 +295,7 @@ impl State<'_> {
                 // Of a workflow that fails, what was done in its parts is undone too, and nothing is while somebody still works
                 // in one. One that is cancelled leaves it.
                 Some(part)
-                    if self.phase(at.workflow) == Some(Phase::Ending) && (part.cleans_up() || part.running > 0) =>
+                    if self.phase(at.workflow) == Some(Phase::Ending) && (part.cleans_up() || self.is_busy(&part)) =>
                 {
                     self.fail_workflow(part, None, "the workflow above it failed".into());
                 }
@@ -287,8 +305,25 @@ impl State<'_> {
             self.steps.push_back(Step::Ended(at, Ending::Cancelled));
         }
     }
+
+    fn is_busy(&self, part: &Workflow) -> bool {
+        part.running > 0 || (self.rules >= rules::PARTS_IN_STEP && self.has_end_to_come(part.seq))
+    }
+
+    /// Whether the present command has yet to look at a task of this workflow that has ended.
+    fn has_end_to_come(&self, seq: u64) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::Ended(at, _) if at.workflow == seq))
+    }
 }
 
-fn ends(step: &Step, seq: u64) -> bool {
-    matches!(step, Step::Ended(at, _) if at.workflow == seq)
+/// The error of a task, from its own or that of one of its items.
+pub(super) fn error_of_task(at: TaskRef, error: &str) -> String {
+    match at.item.checked_sub(1) {
+        Some(index) => format!("item {index}: {error}"),
+        None => error.to_owned(),
+    }
+}
+
+fn too_much() -> String {
+    format!("what its parts gave has more than {} bytes, and is read one by one", limits::RESULT_LIST_BYTES_MAX)
 }

@@ -16,8 +16,10 @@ mod control;
 mod end;
 mod pack;
 mod part;
+mod remove;
 mod retry;
 mod rows;
+mod scope;
 mod signal;
 mod start;
 #[cfg(test)]
@@ -27,6 +29,7 @@ mod undo;
 use bytes::Bytes;
 
 pub(crate) use rows::{PARTS, list_keys};
+pub(crate) use scope::Parsed;
 
 use crate::Time;
 use crate::job::{Job, JobState};
@@ -44,6 +47,10 @@ pub(crate) enum Step {
     Begin(TaskRef),
     /// The task has ended.
     Ended(TaskRef, Ending),
+    /// This sub-workflow has failed, and may take long to end.
+    PartFails(u64),
+    /// This workflow may have no more events.
+    OutOfEvents(u64),
 }
 
 /// How a task ended.
@@ -65,7 +72,9 @@ impl State<'_> {
         let mut starts = 0;
         while let Some(step) = self.steps.pop_front() {
             match step {
-                Step::Begin(at) if starts >= limits::STARTS_MAX || self.has_done_enough() => {
+                Step::Begin(at)
+                    if starts >= limits::STARTS_MAX || self.has_done_enough() || self.has_read_enough(at) =>
+                {
                     self.mark(table::due_task(self.now(), at));
                 }
                 Step::Begin(at) => {
@@ -73,9 +82,11 @@ impl State<'_> {
                     self.begin(at);
                 }
                 Step::Ended(at, ending) => self.end(at, ending),
+                Step::PartFails(seq) => self.fail_above(seq),
+                Step::OutOfEvents(seq) => self.fail_for_events(seq),
             }
         }
-        self.items_see = None;
+        self.parsed = Parsed::default();
         self.pack_ended();
         match reply {
             Reply::Workflow { seq, status } => {
@@ -133,7 +144,7 @@ impl State<'_> {
     pub(super) fn workflow_due(&mut self, seq: u64, at: Time) -> Option<()> {
         let workflow = self.workflow(seq)?;
         if workflow.keep_until == Some(at) {
-            return self.remove_workflow(&workflow);
+            return self.retention_ends(workflow);
         }
         if workflow.deadline == Some(at) && !workflow.status.is_final() {
             self.fail_workflow(workflow, None, "deadline_exceeded".into());
@@ -162,6 +173,10 @@ impl State<'_> {
             return;
         }
         let task = self.task(at);
+        if items && self.rules >= rules::CLEAN_ENDS && !self.is_forward(at.workflow) {
+            // The list was stopped in time.
+            return self.put_task(at, &Task { due: None, ..task });
+        }
         let part = task.child.and_then(|child| self.workflow(child));
         if let Some(part) = part.filter(|part| !part.status.is_final() && self.ends_in_order(part)) {
             // The task has failed when what was done in it is undone, and nobody works in it any more.

@@ -10,13 +10,15 @@ use bytes::Bytes;
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
+use super::end::error_of_task;
 use super::{Ending, Step};
+use crate::apply::nack::cut;
 use crate::command::{PreparedInput, When};
 use crate::reply::{Effect, Reply};
 use crate::rules;
 use crate::state::State;
 use crate::table::{self, tag};
-use crate::workflow::{Action, NewTask, NewWorkflow, Status, Task, TaskRef, expression};
+use crate::workflow::{Action, NewTask, NewWorkflow, Phase, Status, Task, TaskRef, Workflow, expression};
 
 impl State<'_> {
     /// Goes on with the sub-workflow that failed before, or starts one; none: it waits for what its template says.
@@ -89,6 +91,28 @@ impl State<'_> {
             Err(detail) => self.steps.push_back(Step::Ended(at, Ending::Failed(detail))),
         }
         Reply::Done
+    }
+
+    /// Nothing more begins above a part that has failed. Its task has the error from now on, and ends with the part.
+    pub(super) fn fail_above(&mut self, seq: u64) {
+        let part = self.workflow(seq).filter(|part| !part.status.is_final());
+        let Some(Workflow { parent: Some(at), error: Some(error), .. }) = part else { return };
+        let Some(above) = self.workflow(at.workflow).filter(|_| self.is_forward(at.workflow)) else { return };
+        let of_task = cut(error_of_task(at, &error));
+        let task = self.task(at);
+        self.put_task(at, &Task { error: Some(error), ..task });
+        self.fail_workflow(above, Some(at.task), of_task);
+    }
+
+    /// Whether a part that was stopped has done all its tasks, and counts as finished so that the workflow above undoes it.
+    /// One with a clean-up of its own runs that if it failed by itself, or if its task cannot be undone.
+    pub(super) fn finished_after_all(&self, part: &Workflow) -> bool {
+        let Some(at) = part.parent.filter(|_| self.rules >= rules::PARTS_IN_STEP && part.open == 0) else {
+            return false;
+        };
+        let is_undone_above =
+            self.task(at).error.is_none() && self.spec(at).is_some_and(|spec| spec.compensate.is_some());
+        self.phase(at.workflow) == Some(Phase::Ending) && (!part.cleans_up() || is_undone_above)
     }
 }
 

@@ -136,7 +136,7 @@ impl State<'_> {
     }
 
     /// The dead job of what another one is to do waits for nobody any more.
-    fn set_aside(&mut self, at: TaskRef) {
+    pub(super) fn set_aside(&mut self, at: TaskRef) {
         self.set_job_aside(&self.task(at));
     }
 

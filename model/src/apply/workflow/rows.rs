@@ -2,15 +2,17 @@
 
 use bytes::Bytes;
 
+use super::Step;
 use crate::apply::nack::cut;
 use crate::happened::Happened;
 use crate::job::Job;
 use crate::limits;
 use crate::row;
+use crate::rules;
 use crate::state::State;
 use crate::table::{self, tag};
 use crate::txn::{Key, Value};
-use crate::workflow::{Event, EventKind, NewTask, Status, Task, TaskRef, Workflow, WorkflowId, packed};
+use crate::workflow::{Event, EventKind, NewTask, Status, Task, TaskRef, Workflow, WorkflowId};
 
 impl State<'_> {
     pub(in crate::apply) fn workflow(&self, seq: u64) -> Option<Workflow> {
@@ -96,7 +98,11 @@ impl State<'_> {
         let last =
             matches!(kind, EventKind::WorkflowSucceeded | EventKind::WorkflowFailed | EventKind::WorkflowCancelled);
         if workflow.events >= limits::WORKFLOW_EVENTS_MAX && !last {
-            return self.fail_workflow(workflow, None, format!("more than {} events", limits::WORKFLOW_EVENTS_MAX));
+            if self.rules < rules::CLEAN_ENDS {
+                return self.fail_for_events(seq);
+            }
+            // What the event tells of is finished first, so that it can be undone.
+            return self.steps.push_front(Step::OutOfEvents(seq));
         }
         workflow.events = workflow.events.saturating_add(1);
         let event = Event { at: self.now(), kind, task: task.map(|at| (at.task, at.item)), detail: detail.map(cut) };
@@ -107,6 +113,11 @@ impl State<'_> {
             self.note(Happened::Workflow { seq, number, project, event, task });
         }
         self.put_workflow(&workflow);
+    }
+
+    pub(super) fn fail_for_events(&mut self, seq: u64) {
+        let Some(workflow) = self.workflow(seq) else { return };
+        self.fail_workflow(workflow, None, format!("more than {} events", limits::WORKFLOW_EVENTS_MAX));
     }
 
     /// Moves a workflow between the lists by status. Parts of others are in no list.
@@ -121,35 +132,6 @@ impl State<'_> {
                 self.mark(key);
             }
         }
-    }
-
-    /// Removes a workflow with all its rows, a bounded number at a time; none when it is done.
-    pub(super) fn remove_workflow(&mut self, workflow: &Workflow) -> Option<()> {
-        let packed = table::by_seq(tag::PACKED, workflow.seq);
-        if matches!(workflow.status, Status::Failed | Status::Cancelled) {
-            let rows = packed::read(self.rows(), workflow.seq);
-            let is_task = |key: &Key| key.as_slice().first() == Some(&tag::TASK);
-            for (key, task) in rows.into_iter().flatten().filter(|(key, _)| is_task(key)) {
-                let task = row::parse::<Task>(self.rows(), &key, &task);
-                task.into_iter().for_each(|task| self.set_job_aside(&task));
-            }
-        }
-        self.txn.delete(&packed);
-        let mut left = limits::SWEEP_MAX as usize;
-        for tag in PARTS {
-            let keys = self.keys_under(&table::by_seq(tag, workflow.seq), left);
-            keys.iter().for_each(|key| self.txn.delete(key));
-            left -= keys.len();
-            if left == 0 {
-                return Some(());
-            }
-        }
-        for key in list_keys(workflow, workflow.status) {
-            self.txn.delete(&key);
-        }
-        self.forget_workflow_metadata(workflow.seq);
-        self.txn.delete(&table::by_seq(tag::WORKFLOW, workflow.seq));
-        None
     }
 }
 

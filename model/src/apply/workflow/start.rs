@@ -18,7 +18,7 @@ use crate::workflow::cost;
 use crate::workflow::{EventKind, NewTask, NewWorkflow, Phase, Status, Task, TaskRef, Workflow};
 
 /// What a task takes beside its definition, in the measure of [`limits::STARTS_BYTES_MAX`].
-const TASK_ROWS_BYTES: usize = 256;
+pub(super) const TASK_ROWS_BYTES: usize = 256;
 
 impl State<'_> {
     /// The bound of its metadata is the gateway's to hold.

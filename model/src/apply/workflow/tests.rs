@@ -3,6 +3,7 @@
 mod lists;
 mod parts;
 mod rules3;
+mod rules9;
 mod signals;
 mod undo;
 

@@ -139,7 +139,7 @@ impl State<'_> {
     }
 
     /// As any task's, with `error`: `{"task","message"}` of what failed first.
-    fn failure_scope(&self, at: TaskRef, spec: &NewTask, references: &References) -> Result<Scope, String> {
+    fn failure_scope(&mut self, at: TaskRef, spec: &NewTask, references: &References) -> Result<Scope, String> {
         let mut scope = self.scope(at, spec, references)?;
         let workflow = self.workflow(at.workflow);
         let failed = workflow.as_ref().and_then(|workflow| workflow.failed_task);
