@@ -5,8 +5,9 @@ use std::sync::Arc;
 use super::draft::Draft;
 use super::error::SnapshotError;
 use super::frames::Frames;
+use super::room::Room;
 use super::temp::Temp;
-use super::writer::{Base, Pass, room_in};
+use super::writer::{Base, Pass};
 use super::{format, saved};
 use crate::state::{Frozen, LocalPages, MemoryEngine, StateOptions, StateStore};
 
@@ -18,7 +19,7 @@ impl Base {
     /// `view` is dropped, the store can move rows out of memory again. Blocks while the changes are written.
     pub fn detach(&self, view: &Frozen) -> Result<Frozen, SnapshotError> {
         let temp = Temp::create_in(self.file.folder().to_owned(), self.file.name())?;
-        let draft = Draft::new(Frames::new(temp, room_in(self.file.folder())?)?, format::VERSION_FLAT, &[])?;
+        let draft = Draft::new(Frames::new(temp, Room::in_folder(self.file.folder())?)?, format::VERSION_FLAT, &[])?;
         // The only piece of a snapshot of the first version may have any size, and would be read into memory.
         let base = Some(self).filter(|base| base.moment <= view.moment() && base.file.pieces.len() > 1);
         let pieces = Pass::run(draft, view, base)?.into_pieces(self.file.name())?;

@@ -177,7 +177,7 @@ impl Draft {
         let (mut own, mut kept) = (self.frames.bytes, Sources::new());
         for (used, source) in files {
             let is_wanted = used <= own.min(MERGED_BYTES_MAX) || used < source.bytes / 2;
-            if is_wanted && used < self.frames.room.saturating_sub(own) {
+            if is_wanted && used < self.frames.room.bytes.saturating_sub(own) {
                 own += used;
             } else {
                 kept.insert(source.name, source.clone());

@@ -7,6 +7,7 @@ use bravo_model::Key;
 use super::error::SnapshotError;
 use super::piece::Piece;
 use super::record::Record;
+use super::room::Room;
 use super::temp::Temp;
 
 /// A piece ends when its rows take this many bytes: a change of one row has as much written again, and a read of
@@ -23,12 +24,12 @@ pub(super) struct Frames {
     /// Bytes written so far.
     pub(super) bytes: u64,
     /// How many there may be.
-    pub(super) room: u64,
+    pub(super) room: Room,
     encoder: zstd::bulk::Compressor<'static>,
 }
 
 impl Frames {
-    pub(super) fn new(temp: Temp, room: u64) -> Result<Self, SnapshotError> {
+    pub(super) fn new(temp: Temp, room: Room) -> Result<Self, SnapshotError> {
         let encoder = zstd::bulk::Compressor::new(ZSTD_LEVEL).map_err(SnapshotError::io("write", &temp.path))?;
         Ok(Self { temp, bytes: 0, room, encoder })
     }
@@ -53,7 +54,7 @@ impl Frames {
     }
 
     pub(super) fn put(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
-        if self.bytes + bytes.len() as u64 > self.room {
+        if !self.room.has(&self.temp.path, self.bytes, bytes.len() as u64)? {
             return Err(self.failed(ErrorKind::StorageFull.into()));
         }
         self.temp.file.write_all(bytes).map_err(|error| self.failed(error))?;

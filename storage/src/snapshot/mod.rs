@@ -30,6 +30,7 @@ mod name;
 mod piece;
 mod receiver;
 mod record;
+mod room;
 mod rows;
 mod saved;
 mod source;

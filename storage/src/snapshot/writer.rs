@@ -11,8 +11,8 @@ use super::format;
 use super::frames::Frames;
 use super::name::SnapshotName;
 use super::piece::Piece;
+use super::room::Room;
 use super::temp::Temp;
-use crate::blob::Space;
 use crate::state::{Frozen, Moment};
 
 /// An earlier snapshot of the same store, whose pieces a new one may use again.
@@ -55,12 +55,12 @@ impl SnapshotWriter {
         base: Option<&Base>,
     ) -> Result<Unfinished, SnapshotError> {
         std::fs::create_dir_all(dir).map_err(SnapshotError::io("create", dir))?;
-        Self::begin_within(room_in(dir)?, dir, (group, name), meta, frozen, base)
+        Self::begin_within(Room::in_folder(dir)?, dir, (group, name), meta, frozen, base)
     }
 
-    /// Like [`Self::begin`], in a file of so many bytes at most.
+    /// Like [`Self::begin`], with this much room.
     pub(super) fn begin_within(
-        room: u64,
+        room: Room,
         dir: &Path,
         (group, name): (u32, SnapshotName),
         meta: &[u8],
@@ -81,11 +81,6 @@ impl SnapshotWriter {
         let draft = Draft::new(Frames::new(Temp::create(dir, group, name)?, room)?, version, meta)?;
         Ok(Unfinished(Stage::Draft(name, Box::new(Pass::run(draft, frozen, base)?))))
     }
-}
-
-/// The bytes that a new file may take. The log is written at the same time, and must not fail.
-pub(super) fn room_in(dir: &Path) -> Result<u64, SnapshotError> {
-    Ok(Space::of(dir).map_err(SnapshotError::io("ask for the free bytes of", dir))?.free / 4 * 3)
 }
 
 /// Goes through the pieces of the last snapshot: each is used again, or its rows are written anew.

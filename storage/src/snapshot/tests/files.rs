@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bravo_model::{Key, Txn, Value};
 
 use super::super::*;
+use crate::snapshot::room::Room;
 use crate::state::{EngineError, Frozen, MemoryEngine, SpillTable, StateOptions, StateStore};
 
 fn row(n: u32) -> (Key, Value) {
@@ -437,11 +438,14 @@ fn a_disk_with_little_room_has_what_changed_and_is_not_filled() {
     let (view, name) = (pair.store.freeze(), SnapshotName::new(2, 1));
     let within =
         |room| SnapshotWriter::begin_within(room, pair.dir.path(), (5, name), b"", &view, pair.base.as_ref())?.finish();
-    let error = within(all / 2).unwrap_err();
-    assert!(error.is_full(), "{error}");
-    assert_eq!(files(pair.dir.path()), ["1-1.snap"], "nothing is left behind");
+    // In the second case other files have taken the room since this one was begun.
+    for room in [Room::new(all / 2, 0), Room::new(all, u64::MAX)] {
+        let error = within(room).unwrap_err();
+        assert!(error.is_full(), "{error}");
+        assert_eq!(files(pair.dir.path()), ["1-1.snap"], "nothing is left behind");
+    }
     // With more room the last quarter would be copied, and the old file would go.
-    let file = within(all / 10 * 9).unwrap();
+    let file = within(Room::new(all / 10 * 9, 0)).unwrap();
     assert!(file.bytes_written() <= all / 10 * 9, "{} of {all}", file.bytes_written());
     assert_eq!(files(pair.dir.path()), ["1-1.snap", "2-1.snap"]);
     pair.check();
