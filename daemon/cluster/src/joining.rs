@@ -10,15 +10,14 @@
 //! promised, so it is refused until it is removed and added again on purpose.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use bravo_common::ids::{META_GROUP, NodeId};
 use bravo_model::command::NodeRecord;
-use bravo_model::{Code, Command, Envelope, Refusal, view};
-use bravo_storage::identity;
+use bravo_model::{Code, Command, Envelope, Refusal};
 use bravo_storage::log::SharedLog;
 use bravo_storage::snapshot::SnapshotFile;
 use futures_util::future::join_all;
@@ -208,29 +207,6 @@ pub(crate) async fn introduce(cluster: &Arc<Cluster>, record: NodeRecord) -> Res
             Err(error) => tracing::debug!(%error, "not introduced yet"),
         }
         tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// Gives a new cluster its number. Founders that come back with empty disks while others are down found a second one of the
-/// same name, and nodes of the two must not take each other for their own. So each notes the number in its `folder` and says it
-/// to its peers.
-pub(crate) async fn number(cluster: Arc<Cluster>, transport: Arc<Transport>, folder: PathBuf) {
-    let Some(meta) = cluster.group(META_GROUP) else { return };
-    let number = loop {
-        if let Some(number) = view::cluster_number(&*meta.replica.state.read()) {
-            break number;
-        }
-        if meta.replica.is_leader() {
-            let envelope = Envelope::plain(Command::FormCluster(rand::random::<u64>().max(1)));
-            // Only the first number counts, so it does not matter if others propose one too.
-            let _ = cluster.propose(META_GROUP, &envelope, Repeat::Safe, Instant::now() + HELLO_TIMEOUT).await;
-        }
-        tokio::time::sleep(PAUSE).await;
-    };
-    transport.belongs_to(number);
-    match tokio::task::spawn_blocking(move || identity::note_cluster(&folder, number)).await {
-        Ok(Ok(())) | Err(_) => {}
-        Ok(Err(error)) => tracing::warn!(%error, "the cluster's number could not be noted"),
     }
 }
 

@@ -48,8 +48,8 @@ impl Group {
         self.raft.with_state_machine(|machine| Box::pin(std::future::ready(machine.freeze()))).await.ok()
     }
 
-    /// The first few megabytes of the entries from `first` to `last`, which must be committed; none if the first one is
-    /// purged. May read from disk.
+    /// The first few megabytes of the entries from `first` to `last`; none if the first one is purged. Those that are
+    /// not committed may yet be replaced. May read from disk.
     pub fn stretch(&self, first: u64, last: u64) -> io::Result<Option<Stretch>> {
         let mut entries = RaftLog::new(self.log.clone()).entries(first)?;
         entries.retain(|entry| entry.log_id.index <= last);

@@ -13,6 +13,7 @@ mod arrival;
 mod certificates;
 mod disk;
 mod groups;
+mod number;
 
 use std::sync::{Arc, OnceLock};
 
@@ -102,7 +103,7 @@ impl ClusterNode {
         let (cluster, folder) = (&self.cluster, data.path().to_owned());
         let rules = upgrade::run(self.upgrade.clone(), transport.clone(), config.cluster.auto_upgrade);
         tasks.spawn_essential("following the rules", rules);
-        let number = joining::number(cluster.clone(), transport.clone(), folder.clone());
+        let number = number::learn(cluster.clone(), transport.clone(), folder.clone());
         tasks.spawn_essential("noting the cluster's number", number);
         let own = config.member();
         let entrance = Entrance {

@@ -17,6 +17,8 @@ pub(super) struct Dialling {
     pub(super) config: RwLock<ClientConfig>,
     /// The number of the cluster that this node belongs to; 0 while that is not known.
     cluster: AtomicU64,
+    /// Until then, the number that its log has; 0 for none.
+    expected: AtomicU64,
     /// The oldest protocol that is spoken with anybody.
     least: watch::Sender<u32>,
     /// When a member said last that this node is none any more.
@@ -36,6 +38,7 @@ impl Dialling {
         Self {
             config: RwLock::new(config),
             cluster: AtomicU64::new(0),
+            expected: AtomicU64::new(0),
             least: watch::channel(version::OLDEST).0,
             excluded: RwLock::default(),
         }
@@ -44,6 +47,11 @@ impl Dialling {
     /// This node belongs to the cluster with this number.
     pub(super) fn belongs_to(&self, cluster: u64) {
         self.cluster.store(cluster, Ordering::Relaxed);
+    }
+
+    /// The log has this number, which may not be committed.
+    pub(super) fn expects(&self, cluster: u64) {
+        self.expected.store(cluster, Ordering::Relaxed);
     }
 
     /// Nobody is talked to any more who speaks an older protocol.
@@ -59,9 +67,12 @@ impl Dialling {
         *self.excluded.read()
     }
 
-    /// The number of this node's cluster, or 0.
-    pub(super) fn cluster(&self) -> u64 {
-        self.cluster.load(Ordering::Relaxed)
+    /// The number that this node names when it opens such a stream, or 0.
+    pub(super) fn cluster(&self, kind: StreamKind) -> u64 {
+        match self.cluster.load(Ordering::Relaxed) {
+            0 if needs_number(kind) => self.expected.load(Ordering::Relaxed),
+            known => known,
+        }
     }
 
     /// The oldest protocol that is spoken with anybody.
@@ -90,11 +101,14 @@ impl Dialling {
     }
 
     /// Whether a node opens such a stream that belongs to another cluster, as far as can be told: two of one name may both
-    /// count it among their founders. Who leads or would like to must name its cluster's number; others may ask before they
-    /// know it. The server excepts a founder whose control stream it has already let in.
+    /// count it among their founders.
     pub(super) fn is_foreign(&self, cluster: u64, kind: StreamKind) -> bool {
-        let may_not_know = matches!(kind, StreamKind::Client | StreamKind::Chunks);
-        let own = self.cluster();
-        own != 0 && own != cluster && !(cluster == 0 && may_not_know)
+        let own = self.cluster.load(Ordering::Relaxed);
+        own != 0 && own != cluster && (cluster != 0 || needs_number(kind))
     }
+}
+
+/// Who leads or would like to must name its cluster's number; others may ask before they know it.
+fn needs_number(kind: StreamKind) -> bool {
+    !matches!(kind, StreamKind::Client | StreamKind::Chunks)
 }

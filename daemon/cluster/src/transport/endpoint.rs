@@ -66,6 +66,11 @@ impl Transport {
         self.dialling.belongs_to(cluster);
     }
 
+    /// Until it belongs to one, this node names this number when it stands or leads. It refuses nobody for it.
+    pub(crate) fn expects(&self, cluster: u64) {
+        self.dialling.expects(cluster);
+    }
+
     /// This node talks to nobody any more who speaks an older protocol: such a node cannot follow the rules of the state.
     pub fn needs(&self, protocol: u32) {
         self.dialling.needs(protocol);

@@ -232,7 +232,7 @@ impl Peer {
 
     /// A stream of entries for one group.
     pub async fn append_stream(self: &Arc<Self>, group: u32) -> Result<Mux, TransportError> {
-        Mux::open(&self.connection().await?, StreamKind::Append, group, self.dialling.cluster()).await
+        Mux::open(&self.connection().await?, StreamKind::Append, group, self.dialling.cluster(StreamKind::Append)).await
     }
 
     /// A one-off call on a stream of its own that sends `head` and then `chunks`, and awaits the answer.
@@ -243,7 +243,7 @@ impl Peer {
         let connection = self.connection().await?;
         let (mut send, receive) = connection.open_bi().await.map_err(|_| TransportError::Closed)?;
         let _ = send.set_priority(-1);
-        let header = StreamKind::Snapshot.header(group, self.dialling.cluster());
+        let header = StreamKind::Snapshot.header(group, self.dialling.cluster(StreamKind::Snapshot));
         send.write_all(&header).await.map_err(|_| TransportError::Closed)?;
         Ok((send, receive))
     }
@@ -259,7 +259,7 @@ impl Peer {
         {
             return Ok(mux.clone());
         }
-        let mux = Mux::open(&self.connection().await?, kind, 0, self.dialling.cluster()).await?;
+        let mux = Mux::open(&self.connection().await?, kind, 0, self.dialling.cluster(kind)).await?;
         *slot = Some(mux.clone());
         Ok(mux)
     }

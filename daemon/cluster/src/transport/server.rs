@@ -1,8 +1,7 @@
 //! The accepting side: reads the streams that peers open and answers on them.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use bravo_common::ids::{GroupId, NodeId};
@@ -50,23 +49,6 @@ pub trait Service: Send + Sync + 'static {
     fn snapshot(self: Arc<Self>, group: GroupId, stream: RecvStream) -> BoxFuture<'static, anyhow::Result<Bytes>>;
 }
 
-/// What the streams of one connection know of each other.
-#[derive(Default)]
-struct Seen {
-    /// A control stream was let in, so the peer can win elections here.
-    has_control: AtomicBool,
-    /// A refusal was logged. A peer that was removed and still runs asks again and again.
-    is_told: AtomicBool,
-}
-
-impl Seen {
-    fn tell_once(&self, tell: impl FnOnce()) {
-        if !self.is_told.swap(true, Ordering::Relaxed) {
-            tell();
-        }
-    }
-}
-
 /// Serves one connection until it closes.
 pub(super) async fn serve_connection(incoming: Incoming, service: Arc<dyn Service>, own: Arc<Dialling>, tasks: Tasks) {
     let from = incoming.remote_address();
@@ -90,12 +72,12 @@ pub(super) async fn serve_connection(incoming: Incoming, service: Arc<dyn Servic
     tasks.spawn_request(own.clone().end_when_outgrown(connection.clone()));
     // Streams are let in when they are opened: with the connection, those of a node that is removed end as well.
     let mut removed = service.clone().removed(peer);
-    let seen = Arc::new(Seen::default());
+    let told = Arc::new(Once::new());
     loop {
         tokio::select! {
             stream = connection.accept_bi() => {
                 let Ok(stream) = stream else { return };
-                tasks.spawn_request(serve_stream(peer, stream, service.clone(), own.clone(), seen.clone()));
+                tasks.spawn_request(serve_stream(peer, stream, service.clone(), own.clone(), told.clone()));
             }
             () = &mut removed => {
                 tracing::info!(peer, "closed the connection of a node that is no member any more");
@@ -106,13 +88,14 @@ pub(super) async fn serve_connection(incoming: Incoming, service: Arc<dyn Servic
     }
 }
 
-/// `own` is what this node says to its peers.
+/// `own` is what this node says to its peers; `told` once the connection's peer was refused: one that was removed and still
+/// runs asks again and again.
 async fn serve_stream(
     peer: NodeId,
     (send, mut receive): (SendStream, RecvStream),
     service: Arc<dyn Service>,
     own: Arc<Dialling>,
-    seen: Arc<Seen>,
+    told: Arc<Once>,
 ) {
     let mut header = [0; HEADER_BYTES];
     if receive.read_exact(&mut header).await.is_err() {
@@ -121,13 +104,12 @@ async fn serve_stream(
     let Some((kind, group, cluster)) = StreamKind::parse(header) else {
         return tracing::warn!(peer, kind = header[0], "a stream of an unknown kind");
     };
-    // A founder may be elected before it has applied the cluster's number, which it can do only if its entries are taken.
-    let is_founding = cluster == 0 && seen.has_control.load(Ordering::Relaxed);
-    let is_foreign = own.is_foreign(cluster, kind) && !is_founding;
+    let is_foreign = own.is_foreign(cluster, kind);
     if is_foreign && cluster != 0 {
-        seen.tell_once(|| {
+        told.call_once(|| {
             let detail =
-                "a second one of this name was founded while nodes of the first were down; see \"Replace a node\"";
+                "if it stays refused, a second one of this name was founded while nodes of the first were down; \
+                      see \"Replace a node\"";
             tracing::error!(peer, detail, "refused a node that belongs to another cluster");
         });
     }
@@ -136,10 +118,9 @@ async fn serve_stream(
         kind if kind != StreamKind::Client && is_foreign => {}
         // A stranger may say hello and ask to join; the service refuses it the rest.
         kind if kind != StreamKind::Client && !service.knows(peer) => {
-            seen.tell_once(|| tracing::warn!(peer, ?kind, "refused a node that is not a member"));
+            told.call_once(|| tracing::warn!(peer, ?kind, "refused a node that is not a member"));
         }
         StreamKind::Control => {
-            seen.has_control.store(true, Ordering::Relaxed);
             let _ = send.set_priority(3);
             let handle = move |body: Bytes| {
                 let service = service.clone();

@@ -15,7 +15,6 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::*;
 use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer, GetStatus};
-use crate::transport::mux::{Mux, StreamKind};
 use crate::transport::peer::read_answer;
 
 /// A node that is only there to be connected to, until the other one is removed.
@@ -191,26 +190,23 @@ async fn a_node_that_is_removed_loses_the_streams_that_it_had_open() {
 }
 
 #[tokio::test]
-async fn a_founder_that_can_be_elected_can_replicate_before_it_knows_the_clusters_number() {
+async fn a_founder_may_lead_by_the_number_in_its_log_until_it_knows_the_clusters() {
     let local: SocketAddr = "127.0.0.1:0".parse().unwrap();
     let [server, client] = certificates().map(|tls| Transport::bind(local, &tls).unwrap());
     let (address, tasks) = (server.endpoint.local_addr().unwrap().to_string(), Tasks::default());
     tasks.spawn_essential("the server", server.clone().serve(Arc::new(Deaf::default()), tasks.clone()));
-    let may_stand = async |peer: &Arc<Peer>| {
-        let control = Mux::open(&peer.connection().await.unwrap(), StreamKind::Control, 0, 0).await.unwrap();
-        control.call(Bytes::from_static(&[0x7f])).await.is_ok()
-    };
     let may_replicate = async |peer: &Arc<Peer>| {
         let (_send, receive) = peer.snapshot_stream(0).await.unwrap();
         read_answer(receive).await.is_ok_and(|answer| answer == "taken")
     };
     let founder = client.peer(1, &address);
-    assert!(may_stand(&founder).await);
+    server.expects(9);
+    assert!(may_replicate(&founder).await, "nobody is refused for a number that may yet be replaced");
     server.belongs_to(7);
-    assert!(may_replicate(&founder).await);
-
-    let late = Peer::stranger(address, client.endpoint.clone(), client.dialling.clone());
-    assert!(!may_stand(&late).await && !may_replicate(&late).await);
+    for (number, is_taken) in [(0, false), (9, false), (7, true)] {
+        client.expects(number);
+        assert_eq!(may_replicate(&founder).await, is_taken, "{number}");
+    }
     client.belongs_to(8);
     assert!(!may_replicate(&founder).await, "it belongs to another cluster");
     tasks.stop().await;
