@@ -1,9 +1,12 @@
 //! Brings what the meta group defines to every partition: queues, lifecycle rules and webhooks.
 //!
 //! Whoever changes a definition tells all partitions itself. This covers those that could not be reached then: the leader of
-//! meta compares, kind by kind, what a partition knows with what meta has, and proposes there what is newer and what is gone.
+//! meta compares, kind by kind, what a partition knows with what meta has, and proposes there what differs and what is gone.
+//!
+//! A partition can be ahead of meta after a restore or a recovery. It goes back to what meta has, which is what callers read.
 
-use std::collections::HashMap;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -36,22 +39,28 @@ enum Kind {
     Webhooks,
 }
 
+/// The last definition of each queue that this leader brought to one partition.
+type Told = HashMap<Name, QueueDefinition>;
+
 /// While this node leads meta: brings every partition to what meta has.
 pub(crate) async fn run(cluster: Arc<Cluster>) {
     let Some(meta) = cluster.group(META_GROUP).cloned() else { return };
+    let mut told: HashMap<u16, Told> = HashMap::new();
     loop {
         tokio::select! {
             () = meta.replica.definitions_changed.notified() => {}
             () = tokio::time::sleep(COMPARE_EVERY) => {}
         }
         if !meta.replica.is_leader() || cluster.is_restoring() {
+            told.clear();
             continue;
         }
         for partition in 0..cluster.partitions() {
             // A failure with one kind must not hold up the others.
             let mut failed = None;
             for kind in [Kind::Queues, Kind::Lifecycles, Kind::Webhooks] {
-                failed = reconcile(&cluster, partition, kind).await.err().or(failed);
+                failed =
+                    reconcile(&cluster, partition, kind, told.entry(partition).or_default()).await.err().or(failed);
             }
             if let Some(error) = failed {
                 tracing::debug!(partition, %error, "definitions not pushed; trying again");
@@ -65,14 +74,16 @@ pub(crate) async fn run(cluster: Arc<Cluster>) {
     }
 }
 
-async fn reconcile(cluster: &Cluster, partition: u16, kind: Kind) -> Result<(), Refusal> {
+async fn reconcile(cluster: &Cluster, partition: u16, kind: Kind, told: &mut Told) -> Result<(), Refusal> {
     let (group, deadline) = (partition_group(partition), Instant::now() + PATIENCE);
     // Read the partition first. Otherwise a definition that is made between the two reads would look deleted.
     let commands = match kind {
         Kind::Queues => {
             let known = cluster.read(group, queries::Queues, deadline).await?;
             let wanted = cluster.read(META_GROUP, queries::Definitions, deadline).await?;
-            queue_commands(known, wanted, |name| homes::queue_home(name, cluster.partitions()) == partition)
+            let names: HashSet<&Name> = wanted.iter().map(|one| &one.name).collect();
+            told.retain(|name, _| names.contains(name));
+            queue_commands(known, wanted, told, |name| homes::queue_home(name, cluster.partitions()) == partition)
         }
         Kind::Lifecycles => {
             let known = cluster.read(group, queries::Lifecycles, deadline).await?;
@@ -84,7 +95,11 @@ async fn reconcile(cluster: &Cluster, partition: u16, kind: Kind) -> Result<(), 
         }
     };
     for command in commands {
-        cluster.propose(group, &Envelope::plain(command), Repeat::Safe, deadline).await?;
+        let envelope = Envelope::plain(command);
+        cluster.propose(group, &envelope, Repeat::Safe, deadline).await?;
+        if let Command::SetQueue(definition) = envelope.command {
+            told.insert(definition.name.clone(), definition);
+        }
     }
     Ok(())
 }
@@ -94,26 +109,6 @@ trait Versioned {
     type Key: Eq + Hash;
     fn key(&self) -> Self::Key;
     fn version(&self) -> u64;
-}
-
-impl Versioned for QueueDefinition {
-    type Key = Name;
-    fn key(&self) -> Name {
-        self.name.clone()
-    }
-    fn version(&self) -> u64 {
-        self.version
-    }
-}
-
-impl Versioned for QueueCounts {
-    type Key = Name;
-    fn key(&self) -> Name {
-        self.name.clone()
-    }
-    fn version(&self) -> u64 {
-        self.version
-    }
 }
 
 impl Versioned for Lifecycle {
@@ -136,22 +131,42 @@ impl Versioned for Subscription {
     }
 }
 
-/// What meta has that is newer than what the partition knows, and what the partition knows that meta has not.
-fn compare<K: Versioned, W: Versioned<Key = K::Key>>(known: Vec<K>, mut wanted: Vec<W>) -> (Vec<W>, Vec<K>) {
-    let versions: HashMap<K::Key, u64> = known.iter().map(|there| (there.key(), there.version())).collect();
-    let keys: std::collections::HashSet<K::Key> = wanted.iter().map(W::key).collect();
-    wanted.retain(|one| versions.get(&one.key()).is_none_or(|there| *there < one.version()));
-    (wanted, known.into_iter().filter(|there| !keys.contains(&there.key())).collect())
+/// What the partition is to forget, and what it is to be told after that.
+fn compare<V: Versioned>(mut known: Vec<V>, mut wanted: Vec<V>) -> (Vec<V>, Vec<V>) {
+    let versions = |all: &[V]| all.iter().map(|one| (one.key(), one.version())).collect::<HashMap<_, _>>();
+    let (there, in_meta) = (versions(&known), versions(&wanted));
+    known.retain(|one| in_meta.get(&one.key()).is_none_or(|version| *version < one.version()));
+    wanted.retain(|one| there.get(&one.key()) != Some(&one.version()));
+    (known, wanted)
+}
+
+/// What a partition is to be told of a queue, if anything.
+fn correction(there: Option<QueueCounts>, wanted: QueueDefinition, told: &Told) -> Option<QueueDefinition> {
+    let Some(QueueCounts { version, is_defined, name, .. }) = there else { return Some(wanted) };
+    let home = wanted.home;
+    let defaults = || QueueDefinition { version, home, ..row::undefined(name) };
+    match version.cmp(&wanted.version) {
+        Ordering::Less => Some(wanted),
+        // A deletion that broke off leaves the defaults under the same version.
+        Ordering::Equal => (!is_defined && wanted != defaults()).then_some(wanted),
+        // It takes no older version and forgets no queue with jobs, so it stays ahead, and each leader tells it once.
+        Ordering::Greater => Some(QueueDefinition { version, ..wanted }).filter(|one| told.get(&one.name) != Some(one)),
+    }
 }
 
 fn queue_commands(
     known: Vec<QueueCounts>,
     wanted: Vec<QueueDefinition>,
+    told: &Told,
     is_home: impl Fn(&Name) -> bool,
 ) -> Vec<Command> {
     // Names that are known only because they were used are dropped when there are too many.
     let is_crowded = known.len() as u64 > limits::QUEUES_MAX / 2;
-    let (newer, gone) = compare(known, wanted);
+    let mut gone: BTreeMap<Name, QueueCounts> = known.into_iter().map(|there| (there.name.clone(), there)).collect();
+    let correct = |one: QueueDefinition| {
+        correction(gone.remove(&one.name), QueueDefinition { home: is_home(&one.name), ..one }, told)
+    };
+    let corrections: Vec<Command> = wanted.into_iter().filter_map(correct).map(Command::SetQueue).collect();
     let forget = |there: QueueCounts| {
         let QueueCounts { version, .. } = there;
         if version == 0 && !(is_crowded && there.is_empty()) {
@@ -164,27 +179,24 @@ fn queue_commands(
             there.is_defined.then(undefined)
         }
     };
-    let set = |definition: QueueDefinition| {
-        Command::SetQueue(QueueDefinition { home: is_home(&definition.name), ..definition })
-    };
     // Deletions first, since they make room for the rest.
-    gone.into_iter().filter_map(forget).chain(newer.into_iter().map(set)).collect()
+    gone.into_values().filter_map(forget).chain(corrections).collect()
 }
 
 fn lifecycle_commands(known: Vec<Lifecycle>, wanted: Vec<Lifecycle>) -> Vec<Command> {
-    let (newer, gone) = compare(known, wanted);
+    let (gone, missing) = compare(known, wanted);
     let without_rules = gone.into_iter().map(|there| Lifecycle { rules: Vec::new(), ..there });
-    newer.into_iter().chain(without_rules).map(Command::SetLifecycle).collect()
+    without_rules.chain(missing).map(Command::SetLifecycle).collect()
 }
 
 fn webhook_commands(known: Vec<Subscription>, wanted: Vec<Subscription>) -> Vec<Command> {
-    let (newer, gone) = compare(known, wanted);
+    let (gone, missing) = compare(known, wanted);
     let forget = |there: Subscription| Command::ForgetWebhook {
         project: there.project,
         name: there.name,
         version: there.version,
     };
-    newer.into_iter().map(Box::new).map(Command::SetWebhook).chain(gone.into_iter().map(forget)).collect()
+    gone.into_iter().map(forget).chain(missing.into_iter().map(Box::new).map(Command::SetWebhook)).collect()
 }
 
 impl Cluster {
@@ -223,11 +235,11 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_told_what_is_newer_or_gone_and_nothing_else() {
-        let known = vec![lifecycle("same", 1), lifecycle("older", 1), lifecycle("gone", 7)];
-        let wanted = vec![lifecycle("same", 1), lifecycle("older", 2), lifecycle("new", 1)];
-        let (newer, gone) = compare(known, wanted);
-        assert_eq!(newer, [lifecycle("older", 2), lifecycle("new", 1)]);
-        assert_eq!(gone, [lifecycle("gone", 7)]);
+    fn a_partition_is_told_what_differs_or_is_gone_and_nothing_else() {
+        let known = vec![lifecycle("same", 1), lifecycle("older", 1), lifecycle("gone", 7), lifecycle("ahead", 9)];
+        let wanted = vec![lifecycle("same", 1), lifecycle("older", 2), lifecycle("new", 1), lifecycle("ahead", 3)];
+        let (gone, missing) = compare(known, wanted);
+        assert_eq!(missing, [lifecycle("older", 2), lifecycle("new", 1), lifecycle("ahead", 3)]);
+        assert_eq!(gone, [lifecycle("gone", 7), lifecycle("ahead", 9)]);
     }
 }
