@@ -1,4 +1,4 @@
-//! Whoever read a program's output has gone.
+//! Whoever read a program's output has gone, or does not read.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -32,6 +32,29 @@ async fn nodes_serve_although_their_logs_cannot_be_written() {
     }
     for mut node in nodes {
         assert_eq!(node.try_wait().unwrap(), None);
+        node.kill().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn nodes_serve_although_nobody_reads_their_logs() {
+    let procs = Procs::prepare(Options::default()).await.unwrap();
+    let start = |config| {
+        let mut command = unheard("bravod");
+        command.arg("--config").arg(config).env("RUST_LOG", "bravo=debug").stderr(Stdio::piped()).spawn().unwrap()
+    };
+    let nodes: Vec<_> = procs.nodes.iter().map(|node| start(&node.config)).collect();
+    let address = procs.addresses()[0];
+    let client = Client::builder().server(format!("http://{address}")).deadline(PATIENCE).build().unwrap();
+    client.enqueue(vec![NewJob::new("unread")], None).await.unwrap();
+    // Each call has a line, and a pipe takes some hundreds of them.
+    for _ in 0..1_000 {
+        client.queue("unread").await.unwrap();
+    }
+    client.enqueue(vec![NewJob::new("unread")], None).await.unwrap();
+    let metrics = procs.rest.text(address, "/metrics").await.unwrap();
+    assert_ne!(metrics.lines().find_map(|line| line.strip_prefix("bravo_stderr_dropped_total ")).unwrap(), "0");
+    for mut node in nodes {
         node.kill().await.unwrap();
     }
 }

@@ -2,6 +2,7 @@
 
 use super::TelemetryError;
 use super::copies::Copies;
+use super::outlet::StandardError;
 use crate::config::{Format, Level, Log};
 use std::io::{IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,8 +18,7 @@ static IS_JSON: AtomicBool = AtomicBool::new(false);
 /// the configuration where it is set.
 pub(super) fn init(log: &Log, rust_log: Option<&str>) -> Result<(), TelemetryError> {
     let filter = filter(log.level, rust_log)?;
-    // A line that cannot be written is dropped. Reporting that on standard error too would panic.
-    let lines = fmt().log_internal_errors(false).with_env_filter(filter).with_writer(std::io::stderr);
+    let lines = fmt().log_internal_errors(false).with_env_filter(filter).with_writer(|| StandardError);
     let installed = match log.format {
         Format::Text => lines.with_ansi(std::io::stderr().is_terminal()).finish().with(Copies).try_init(),
         Format::Json => lines.json().flatten_event(true).with_current_span(false).finish().with(Copies).try_init(),
@@ -36,7 +36,7 @@ pub fn say_end(detail: &str) {
     if IS_JSON.load(Ordering::Relaxed) {
         tracing::error!(detail, "bravod ends");
     } else {
-        let _ = writeln!(std::io::stderr(), "bravod: {detail}");
+        let _ = StandardError.write_all(format!("bravod: {detail}\n").as_bytes());
     }
 }
 

@@ -266,6 +266,8 @@ metrics! {
     OTLP_SENT = "bravo_otlp_sent_total", Counter, "items", ["signal"];
     /// Those that were lost: `queue_full`, `unreachable` after the last try, or `rejected` by the receiver.
     OTLP_DROPPED = "bravo_otlp_dropped_total", Counter, "items", ["signal", "reason"];
+    /// Log lines that standard error did not take: it was closed, full, or not read in time.
+    STDERR_DROPPED = "bravo_stderr_dropped_total", Counter, "lines", [];
     /// Always 1; the label tells the version.
     BUILD_INFO = "bravo_build_info", Gauge, "", ["version"];
     /// When this process started, in seconds since 1970.

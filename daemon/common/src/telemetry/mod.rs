@@ -11,6 +11,7 @@ mod logs;
 pub mod machine;
 mod metric;
 mod of_node;
+mod outlet;
 pub mod process;
 pub mod samples;
 
