@@ -50,6 +50,13 @@ pub struct GetColdChunk {
     pub name: ColdName,
 }
 
+/// Asks which of these chunks the node's cold tier has.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct HasColdChunks {
+    /// Their names there.
+    pub names: Vec<ColdName>,
+}
+
 /// One chunk of one version, as one class of the cold tier keeps it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ColdName {

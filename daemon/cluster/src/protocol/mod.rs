@@ -155,6 +155,7 @@ calls! {
     AskRepair => Repair(Option<RepairOffer>),
     ReadRepair => Chunk(Option<Bytes>),
     OfferLeadership => Done(()),
+    HasColdChunks => Held(Vec<bool>),
 }
 
 /// Any reply, or why there is none, as it travels.

@@ -58,7 +58,8 @@ pub(crate) fn of_request(request: &Request) -> u32 {
         | Request::SetAside(_)
         | Request::AskRepair(_)
         | Request::ReadRepair(_)
-        | Request::OfferLeadership(_) => 16,
+        | Request::OfferLeadership(_)
+        | Request::HasColdChunks(_) => 16,
         Request::QueryLeader(call) if is_new(&call.query) => 16,
         Request::QueryReplica(call) if is_new(&call.query) => 16,
         Request::Relay(relay) => of_request(&relay.request),

@@ -17,7 +17,7 @@ section! {
         /// are shards.
         scrub_pause_ms: u64 = 500, int(0, 600_000);
         /// Milliseconds between two searches for missing chunks of this node, and for missing shards of partitions that
-        /// it leads.
+        /// it leads. A cold folder is searched every third time.
         heal_interval_ms: u64 = 10_000, int(100, 86_400_000);
         /// Milliseconds between two rounds in which a leader moves versions as the lifecycle rules say.
         move_interval_ms: u64 = 10_000, int(100, 86_400_000);

@@ -78,8 +78,8 @@ impl Descent {
     }
 }
 
-/// When a process was started, by a clock of the system's own; none if it has ended.
-pub fn started(pid: u32) -> Option<u64> {
+/// When a process was started, by a clock of the system's own; none if it has ended. After an error it may still run.
+pub fn started(pid: u32) -> std::io::Result<Option<u64>> {
     system::started(pid)
 }
 
@@ -122,18 +122,19 @@ mod tests {
         }
         assert_eq!(portable::pids(child.id()), Descent::pids(child.id()));
         assert_eq!(portable::descent(child.id()).unwrap().processes, 2);
-        assert!(portable::started(child.id()).is_some() && started(child.id()).is_some());
+        assert!(portable::started(child.id()).unwrap().is_some() && started(child.id()).unwrap().is_some());
         for pid in Descent::pids(child.id()) {
             let pid = rustix::process::Pid::from_raw(pid.cast_signed()).unwrap();
             rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
         }
         // Until it is waited for, it has a number but does not run.
-        while started(child.id()).is_some() {
+        while started(child.id()).unwrap().is_some() {
             assert!(std::time::Instant::now() < until, "it ends");
             std::thread::yield_now();
         }
-        assert_eq!(portable::started(child.id()), None);
+        assert_eq!(portable::started(child.id()).unwrap(), None);
         child.wait().unwrap();
+        assert_eq!((portable::started(child.id()).unwrap(), started(child.id()).unwrap()), (None, None));
         assert_eq!((portable::descent(child.id()), Descent::take(child.id())), (None, None));
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bravo_cluster::CallError;
-use bravo_cluster::protocol::{GetChunk, GetColdChunk, HasChunks, PutChunk, PutColdChunk, RenewChunks};
+use bravo_cluster::protocol::{GetChunk, GetColdChunk, HasChunks, HasColdChunks, PutChunk, PutColdChunk, RenewChunks};
 use bravo_common::ids::NodeId;
 use bravo_common::telemetry::events::Chunks;
 use bravo_model::{Code, Refusal};
@@ -29,6 +29,13 @@ impl Artifacts {
         });
         cluster.answer(self, async |this: Arc<Self>, _, PutColdChunk { name, form }| {
             this.tier.put(&name, form).await.map_err(CallError::Unknown)
+        });
+        cluster.answer(self, async |this: Arc<Self>, _, HasColdChunks { names }| {
+            let mut held = Vec::with_capacity(names.len());
+            for name in &names {
+                held.push(this.tier.has(name).await);
+            }
+            Ok(held)
         });
         cluster.answer(self, async |this: Arc<Self>, _, GetColdChunk { name }| {
             this.tier.get(&name).await.map_err(|error| CallError::Unknown(error.to_string()))

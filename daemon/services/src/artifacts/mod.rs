@@ -9,7 +9,6 @@ mod place;
 mod places;
 mod shards;
 pub(crate) mod upkeep;
-#[cfg(feature = "kubernetes")]
 mod whole;
 
 use std::sync::Arc;

@@ -15,9 +15,12 @@ use super::upkeep::{PAGE, PAGE_PAUSE};
 
 impl Artifacts {
     /// Whether each node has the chunks and shards that belong to it. One that does not answer is taken to lack some.
-    pub(crate) async fn has_all_chunks(&self) -> bool {
+    pub async fn has_all_chunks(&self) -> bool {
         for group in self.cluster.job_groups() {
-            if !self.has_all_copies(group).await || !self.has_all_shards(group).await {
+            if !self.has_all_copies(group).await
+                || !self.has_all_shards(group).await
+                || !self.has_all_cold_copies(group).await
+            {
                 return false;
             }
         }

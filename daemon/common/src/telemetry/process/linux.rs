@@ -1,6 +1,8 @@
 //! What `/proc` says of processes.
 
-use std::fs;
+use std::{fs, io};
+
+use rustix::io::Errno;
 
 use super::{DESCENT_MAX, Descent, ProcessSample};
 
@@ -54,9 +56,12 @@ pub(super) fn pids(pid: u32) -> Vec<u32> {
     pids
 }
 
-pub(super) fn started(pid: u32) -> Option<u64> {
-    let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
-    started_ticks(&String::from_utf8_lossy(&stat))
+pub(super) fn started(pid: u32) -> io::Result<Option<u64>> {
+    match fs::read(format!("/proc/{pid}/stat")) {
+        Ok(stat) => Ok(started_ticks(&String::from_utf8_lossy(&stat))),
+        Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOENT | Errno::SRCH)) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// The 14th and 15th field of `stat`, the second one being a name that may hold anything.

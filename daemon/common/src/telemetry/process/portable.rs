@@ -1,5 +1,8 @@
 //! What systems without `/proc`, such as macOS, say of processes.
 
+use std::io;
+
+use rustix::process::getpgid;
 use sysinfo::{MemoryRefreshKind, Pid, Process, ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System};
 
 use super::{DESCENT_MAX, Descent, ProcessSample};
@@ -42,10 +45,15 @@ pub(super) fn pids(pid: u32) -> Vec<u32> {
 }
 
 /// In seconds since 1970.
-pub(super) fn started(pid: u32) -> Option<u64> {
-    let (system, pid) = look_at(pid);
-    let has_ended = |process: &&Process| matches!(process.status(), ProcessStatus::Zombie | ProcessStatus::Dead);
-    system.process(pid).filter(|process| !has_ended(process)).map(Process::start_time)
+pub(super) fn started(pid: u32) -> io::Result<Option<u64>> {
+    let (system, key) = look_at(pid);
+    let Some(process) = system.process(key) else {
+        // sysinfo also omits a process that it could not read.
+        let exists = rustix::process::Pid::from_raw(pid.cast_signed()).is_some_and(|pid| getpgid(Some(pid)).is_ok());
+        return if exists { Err(io::Error::other("the process cannot be read")) } else { Ok(None) };
+    };
+    let has_ended = matches!(process.status(), ProcessStatus::Zombie | ProcessStatus::Dead);
+    Ok((!has_ended).then(|| process.start_time()))
 }
 
 fn look_at(pid: u32) -> (System, Pid) {

@@ -10,6 +10,7 @@
 
 #[cfg(feature = "s3")]
 mod bucket;
+mod copies;
 mod name;
 mod tier;
 mod upkeep;

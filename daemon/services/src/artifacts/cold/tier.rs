@@ -87,6 +87,11 @@ impl Tier {
         }
     }
 
+    /// Whether a chunk is known to be there. It is not read.
+    pub(crate) async fn has(&self, name: &ColdName) -> bool {
+        self.store.head(&path_of(name)).await.is_ok()
+    }
+
     /// Removes a chunk.
     pub async fn remove(&self, name: &ColdName) -> Result<(), String> {
         match self.store.delete(&path_of(name)).await {

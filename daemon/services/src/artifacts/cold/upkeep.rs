@@ -15,8 +15,7 @@ use bravo_storage::blob::{self, Effort};
 use bytes::Bytes;
 use futures_util::StreamExt;
 
-use super::name::path_of;
-use super::{ASK_PATIENCE, Found, Frozen, frozen};
+use super::{ASK_PATIENCE, Frozen, copies, frozen};
 use crate::artifacts::Artifacts;
 
 /// Versions that are looked up at a time.
@@ -31,7 +30,8 @@ pub(crate) fn start(artifacts: &Arc<Artifacts>) {
     artifacts.cluster.tasks.spawn_essential("moving versions to the cold tier", moves(artifacts.clone()));
     artifacts.cluster.tasks.spawn_essential("sweeping the cold tier", sweep(artifacts.clone()));
     if !artifacts.tier.is_shared() {
-        artifacts.cluster.tasks.spawn_essential("healing the cold tier", heal(artifacts.clone()));
+        artifacts.cluster.tasks.spawn_essential("healing the cold tier", copies::fetch_missing(artifacts.clone()));
+        artifacts.cluster.tasks.spawn_essential("checking the cold tier", copies::scrub(artifacts.clone()));
     }
 }
 
@@ -156,51 +156,4 @@ async fn remove(artifacts: &Arc<Artifacts>, group: GroupId, orphans: &[ColdName]
         tracing::info!(removed, "removed chunks from the cold tier that no version is made of");
     }
     Ok(())
-}
-
-/// Sees to it that this node's own folder has what it should, and that it is sound.
-async fn heal(artifacts: Arc<Artifacts>) {
-    loop {
-        tokio::time::sleep(artifacts.pace.scrub_every).await;
-        for group in artifacts.cluster.job_groups().filter(|group| artifacts.keeps_chunks_of(group.replica.group)) {
-            let mut after = None;
-            loop {
-                let page = view::put_away(&*group.replica.state.read(), after.as_ref(), PAGE);
-                let Some(last) = page.last() else { break };
-                after = Some(last.0);
-                for (id, stay, chunks) in page {
-                    for (index, hash) in chunks.into_iter().enumerate() {
-                        let index = u32::try_from(index).unwrap_or(u32::MAX);
-                        let name = ColdName { partition: group.replica.partition, id, stay, index };
-                        heal_one(&artifacts, name, hash).await;
-                        tokio::time::sleep(artifacts.pace.scrub_pause).await;
-                    }
-                }
-            }
-        }
-    }
-}
-
-async fn heal_one(artifacts: &Arc<Artifacts>, name: ColdName, hash: blob::Hash) {
-    let problem = match artifacts.tier.get(&name).await {
-        Ok(Some(form)) if Found::check(hash, form.clone()).await.is_some() => {
-            return Chunks::Scrubbed(true).emit();
-        }
-        Ok(Some(_)) => "damaged",
-        Ok(None) => "missing",
-        Err(_) => "unreadable",
-    };
-    let Some(found) = artifacts.get_others_cold(name, hash).await else {
-        // It may have moved on since this replica was looked at.
-        tracing::debug!(path = %path_of(&name), problem, "a chunk of the cold tier cannot be mended now");
-        return;
-    };
-    let mended = artifacts.tier.put(&name, found.form).await.is_ok();
-    if problem == "damaged" {
-        Chunks::Scrubbed(false).emit();
-    }
-    if mended {
-        Chunks::Repaired.emit();
-    }
-    tracing::warn!(path = %path_of(&name), problem, mended, "a chunk of the cold tier was not what it should be");
 }

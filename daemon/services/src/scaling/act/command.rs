@@ -63,6 +63,8 @@ impl Program {
         if self.told.is_some_and(|(agents, at)| agents == share.agents && at.elapsed() < AGAIN_EVERY) {
             return Ok(());
         }
+        // A run that fails may still have changed the pool.
+        self.told = None;
         let of = &share.of;
         let told = Recommendation {
             agent_type: of.policy.agent_type.as_str(),
@@ -186,5 +188,16 @@ mod tests {
         let mut program = program(&format!("test -e {0} || {{ touch {0}; exit 3; }}", file.display()));
         assert!(matches!(program.apply(Some(&share(3))).await, Err(ActError::Ended(_, _))));
         assert!(program.apply(Some(&share(3))).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn after_a_failure_the_previous_recommendation_is_told_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("told");
+        let mut program = program(&format!(r#"cat > {0}; grep -q '"recommended":3' {0}"#, file.display()));
+        program.apply(Some(&share(3))).await.unwrap();
+        program.apply(Some(&share(5))).await.unwrap_err();
+        program.apply(Some(&share(3))).await.unwrap();
+        assert!(std::fs::read_to_string(file).unwrap().contains(r#""recommended":3"#));
     }
 }

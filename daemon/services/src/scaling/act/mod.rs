@@ -7,6 +7,7 @@ mod command;
 mod group;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod kubernetes;
+mod orphan;
 mod process;
 mod roll;
 #[cfg(feature = "systemd")]

@@ -19,6 +19,7 @@ use futures_util::future::BoxFuture;
 use rustix::process::{Signal, kill_process};
 use tokio::process::{Child, Command};
 
+use super::orphan::Orphan;
 use super::roll::{Process, Roll};
 use super::{ActError, Actuator, group};
 
@@ -35,6 +36,8 @@ const SETTLED: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Longest wait for one that was killed: one that a disk holds up is waited for by nobody.
 const KILLED_WITHIN: Duration = Duration::from_secs(2);
+/// Longest wait for the roll to be written, once the node stops.
+const WRITTEN_WITHIN: Duration = Duration::from_secs(1);
 
 /// The agents of one pool on this node.
 pub(super) struct Processes {
@@ -44,7 +47,7 @@ pub(super) struct Processes {
     wanted: u32,
     agents: Vec<Agent>,
     /// Agents of this node before it was killed, on their way out; none before they were looked for.
-    orphans: Option<Vec<Process>>,
+    orphans: Option<Vec<Orphan>>,
     roll: Roll,
     /// What is written down of them all.
     written: Vec<Process>,
@@ -90,10 +93,11 @@ impl Processes {
             return;
         }
         let roll = self.roll.clone();
-        let Ok(mut found) = tokio::task::spawn_blocking(move || roll.read()).await else { return };
-        self.written.clone_from(&found);
-        let staying = found.iter().filter(|process| !process.leaves).count();
-        found.iter_mut().filter(|process| !process.leaves).for_each(Process::ask_to_leave);
+        let read = move || roll.read().into_iter().map(Orphan::new).collect::<Vec<_>>();
+        let Ok(mut found) = tokio::task::spawn_blocking(read).await else { return };
+        self.written = found.iter().map(|orphan| orphan.process).collect();
+        let staying = self.written.iter().filter(|process| !process.leaves).count();
+        found.iter_mut().filter(|orphan| !orphan.process.leaves).for_each(|orphan| orphan.process.ask_to_leave());
         self.tell("asked_to_leave", staying);
         self.orphans = Some(found);
     }
@@ -101,8 +105,8 @@ impl Processes {
     /// Writes down who is there, so that they are known if this node is killed.
     async fn write_down(&mut self) {
         let own = |agent: &Agent| agent.process.map(|process| process.with(agent.leaves));
-        let all: Vec<Process> =
-            self.orphans.iter().flatten().copied().chain(self.agents.iter().filter_map(own)).collect();
+        let orphans = self.orphans.iter().flatten().map(|orphan| orphan.process);
+        let all: Vec<Process> = orphans.chain(self.agents.iter().filter_map(own)).collect();
         if all == self.written {
             return;
         }
@@ -150,7 +154,7 @@ impl Processes {
         let left = before - self.agents.len() - died.len();
         let orphans = self.orphans.as_mut().map_or(0, |orphans| {
             let before = orphans.len();
-            orphans.retain(|orphan| orphan.lives());
+            orphans.retain_mut(|orphan| !orphan.bury());
             before - orphans.len()
         });
         self.tell("left", left + orphans);
@@ -217,11 +221,13 @@ impl Processes {
             self.reap(Instant::now());
         }
         self.tell("killed", self.processes());
-        self.orphans.iter_mut().flat_map(std::mem::take).for_each(Process::kill);
+        self.orphans.iter_mut().flat_map(std::mem::take).for_each(|orphan| orphan.kill());
         for mut agent in self.agents.drain(..) {
             group::kill(&agent.child);
             let _ = tokio::time::timeout(KILLED_WITHIN, agent.child.wait()).await;
         }
+        // The node may be stopping because its disk hangs.
+        let _ = tokio::time::timeout(WRITTEN_WITHIN, self.write_down()).await;
     }
 }
 
@@ -253,7 +259,7 @@ impl Actuator for Processes {
     }
 
     fn pids(&self) -> Vec<u32> {
-        let orphans = self.orphans.iter().flatten().map(|orphan| orphan.pid());
+        let orphans = self.orphans.iter().flatten().map(|orphan| orphan.process.pid());
         self.agents.iter().filter_map(|agent| agent.child.id()).chain(orphans).collect()
     }
 
@@ -431,6 +437,35 @@ mod tests {
         pool.reap(again + SETTLED + Duration::from_secs(1));
         assert_eq!((pool.running(), pool.deaths), (1, 0));
         pool.end(Duration::from_millis(100)).await;
+    }
+
+    #[tokio::test]
+    async fn what_an_agent_of_a_killed_node_started_does_not_outlive_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("pid");
+        let script = format!("sleep 120 & echo $! > {}.new; mv {0}.new {0}; wait", file.display());
+        let mut killed = pool_in(folder.path(), &script);
+        killed.wanted = 1;
+        killed.apply(None).await.unwrap();
+        until(&mut killed, "started", |_| file.exists()).await;
+        let mut next = pool_in(folder.path(), &script);
+        next.recall().await;
+        // The shell dies of SIGTERM, and init would wait for it.
+        killed.agents[0].child.wait().await.unwrap();
+        until(&mut next, "gone", |next| next.processes() == 0).await;
+        group::tests::until_gone(&file).await;
+    }
+
+    #[tokio::test]
+    async fn no_agent_stays_written_down_after_a_clean_stop() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut pool = pool_in(folder.path(), "exec sleep 600");
+        pool.wanted = 1;
+        pool.apply(None).await.unwrap();
+        let mut rolls = std::fs::read_dir(folder.path().join(super::super::roll::FOLDER)).unwrap();
+        let file = rolls.next().unwrap().unwrap().path();
+        pool.end(Duration::from_millis(100)).await;
+        until(&mut pool, "emptied", |_| std::fs::read_to_string(&file).unwrap() == "[]").await;
     }
 
     async fn until_dead(pool: &mut Processes, now: Instant) {

@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use bravo_model::Name;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
 use crate::dispatch::rendezvous::stable;
@@ -33,7 +33,7 @@ impl Process {
     /// The process that has this number now; none if there is no such process.
     pub(super) fn of(pid: Pid) -> Option<Self> {
         let pid = pid.as_raw_nonzero().get();
-        Some(Self { pid, started: started(pid.unsigned_abs())?, leaves: false })
+        Some(Self { pid, started: started(pid.unsigned_abs()).ok()??, leaves: false })
     }
 
     /// The same, asked to leave or not.
@@ -48,7 +48,12 @@ impl Process {
 
     /// Whether it is there, as more than an entry that nobody has waited for.
     pub(super) fn lives(self) -> bool {
-        started(self.pid()) == Some(self.started)
+        started(self.pid()).is_ok_and(|started| started == Some(self.started))
+    }
+
+    /// Whether it is known to have ended. One that cannot be read neither lives nor is gone.
+    pub(super) fn is_gone(self) -> bool {
+        started(self.pid()).is_ok_and(|started| started != Some(self.started))
     }
 
     /// Asks it to leave, it alone and not what it started for its jobs.
@@ -56,13 +61,6 @@ impl Process {
         self.leaves = true;
         if let Some(pid) = Pid::from_raw(self.pid) {
             terminate(pid, || self.lives());
-        }
-    }
-
-    /// Ends it with all that it started.
-    pub(super) fn kill(self) {
-        if let Some(pid) = Pid::from_raw(self.pid).filter(|_| self.lives()) {
-            let _ = kill_process_group(pid, Signal::KILL);
         }
     }
 }
@@ -106,7 +104,7 @@ impl Roll {
             Ok(serde_json::from_slice(&bytes)?)
         };
         match read() {
-            Ok(processes) => processes.into_iter().filter(|process| process.lives()).collect(),
+            Ok(processes) => processes.into_iter().filter(|process| !process.is_gone()).collect(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             Err(error) => {
                 tracing::warn!(path = %self.0.display(), %error, "agents of an earlier run are not known");

@@ -40,6 +40,8 @@ impl Scale {
         if self.told.is_some_and(|(told, at)| told == agents && at.elapsed() < AGAIN_EVERY) {
             return Ok(());
         }
+        // A request that fails may still have changed the scale.
+        self.told = None;
         let seen = self.server.scale(&self.target).await?;
         if agents < seen.replicas {
             let grace = self.server.grace(&self.target).await?;
@@ -159,5 +161,16 @@ mod tests {
         assert_eq!(cluster.replicas(), 9);
         follow(&mut scale, 4).await.unwrap();
         assert_eq!(cluster.replicas(), 4);
+    }
+
+    #[tokio::test]
+    async fn after_a_failure_the_previous_scale_is_compared_again() {
+        let cluster = Cluster::start(2, 3_600).await;
+        let mut scale = scale(&cluster, TargetKind::Deployment).await;
+        follow(&mut scale, 2).await.unwrap();
+        cluster.change_after_next_read(9);
+        follow(&mut scale, 4).await.unwrap_err();
+        follow(&mut scale, 2).await.unwrap();
+        assert_eq!(cluster.replicas(), 2);
     }
 }

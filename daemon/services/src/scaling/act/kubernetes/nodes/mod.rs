@@ -76,7 +76,7 @@ impl Keeper {
     async fn look(&mut self, set: &Set) -> Result<(), ActError> {
         let cluster = self.scaling.cluster.clone();
         let Some(meta) = cluster.group(META_GROUP) else { return Ok(()) };
-        if cluster.leads(META_GROUP) && meta.linearize().await.is_ok() {
+        if is_confirmed_leader(&cluster).await {
             self.leaderless_since = None;
             return self.lead(set).await;
         }
@@ -105,13 +105,7 @@ impl Keeper {
         if seen.is_stopped() {
             return Ok(());
         }
-        let look = Look {
-            pods: seen.pods,
-            is_updated: seen.is_updated,
-            bounds: seen.bounds.clone(),
-            recommended: self.scaling.nodes_recommended(),
-            members: seats(&cluster, set).await,
-        };
+        let look = self.look_at(set, &seen).await;
         if !self.has_noted && look.is_whole() {
             set.note_formed().await?;
             self.has_noted = true;
@@ -138,6 +132,17 @@ impl Keeper {
         }
     }
 
+    /// The set as it was read, with the members and the recommendation as they are now.
+    async fn look_at(&self, set: &Set, seen: &set::Seen) -> Look {
+        Look {
+            pods: seen.pods,
+            is_updated: seen.is_updated,
+            bounds: seen.bounds.clone(),
+            recommended: self.scaling.nodes_recommended(),
+            members: seats(&self.scaling.cluster, set).await,
+        }
+    }
+
     /// Lets the last pod go, when that was right for a while and costs no artifact a copy that it needs.
     async fn shrink(&mut self, set: &Set, look: &Look) -> Result<(), ActError> {
         let patience = if look.is_told() { self.artifacts.pace.heal_every } else { LOW_LOOKS * self.scaling.tick() };
@@ -149,15 +154,21 @@ impl Keeper {
             self.spare_since = None;
             return Ok(());
         }
-        // That took its time.
+        // The check takes long: meanwhile a node may have failed, an update begun or the leader changed.
         let seen = set.read().await?;
-        if seen.pods == look.pods {
+        if self.look_at(set, &seen).await.confirms_shrink(look) && is_confirmed_leader(&self.scaling.cluster).await {
             tracing::info!(pods = look.pods - 1, "the cluster gets one node fewer");
             set.resize(look.pods - 1, &seen).await?;
             self.is_draining = true;
         }
         Ok(())
     }
+}
+
+/// Whether a quorum confirms that this node leads the metadata group.
+async fn is_confirmed_leader(cluster: &Cluster) -> bool {
+    let Some(meta) = cluster.group(META_GROUP) else { return false };
+    cluster.leads(META_GROUP) && meta.linearize().await.is_ok()
 }
 
 /// The members that are pods of the set, and which of them answer.

@@ -1,5 +1,6 @@
 //! Which step brings pods and members together. Nothing is asked or changed here.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use bravo_common::ids::NodeId;
@@ -47,6 +48,11 @@ impl Look {
         if let Some(old) = self.members.iter().find(is_replaced) {
             return Some(Step::Remove(old.node));
         }
+        // The cluster gives up one pod at a time, so somebody else took these away. Removing their members could lose chunks.
+        let highest = self.members.iter().map(|seat| seat.pod).max().unwrap_or(0);
+        if highest > self.pods + 1 {
+            return Some(Step::Grow(highest.max(wanted)));
+        }
         if wanted > self.pods {
             return Some(Step::Grow(wanted));
         }
@@ -59,6 +65,12 @@ impl Look {
         // Only one node is away at a time.
         let is_calm = !self.is_updated && self.members.iter().all(|seat| seat.is_up);
         (wanted < self.pods && is_calm).then_some(Step::Shrink)
+    }
+
+    /// Whether the last pod is still to go, and pods and members are those of an earlier look.
+    pub(super) fn confirms_shrink(&self, earlier: &Self) -> bool {
+        let nodes = |look: &Self| look.members.iter().map(|seat| seat.node).collect::<BTreeSet<_>>();
+        self.step() == Some(Step::Shrink) && self.pods == earlier.pods && nodes(self) == nodes(earlier)
     }
 
     /// How many pods there should be: an odd number where the load decides, since an even one survives no more losses than
@@ -159,5 +171,31 @@ mod tests {
         assert_eq!(seen.step(), Some(Step::Grow(5)));
         assert_eq!(seen.newcomers(5).collect::<Vec<_>>(), [4], "the disk of the fifth is a member's");
         assert!(seen.is_whole() && !look(4, 4..=4, 3).newcomers(4).any(|_| true));
+    }
+
+    #[test]
+    fn several_pods_that_were_taken_away_at_once_come_back_although_fewer_are_wanted() {
+        for (bounds, recommended, pods) in [(3..=20, 3, 7), (3..=3, 3, 7), (6..=6, 3, 7), (3..=20, 9, 9)] {
+            let mut seen = Look { pods: 4, ..look(7, bounds, recommended) };
+            seen.members.iter_mut().for_each(|seat| seat.is_up = seat.pod <= 4);
+            assert_eq!(seen.step(), Some(Step::Grow(pods)), "{seen:?}");
+            assert!(seen.newcomers(pods).all(|pod| pod > 7), "members keep their disks");
+        }
+    }
+
+    #[test]
+    fn no_node_goes_if_the_cluster_changed_while_chunks_were_checked() {
+        let confirms = |change: fn(&mut Look)| {
+            let mut fresh = look(5, 3..=20, 3);
+            change(&mut fresh);
+            fresh.confirms_shrink(&look(5, 3..=20, 3))
+        };
+        assert!(confirms(|fresh| fresh.members.reverse()));
+        assert!(!confirms(|fresh| fresh.members[1].is_up = false));
+        assert!(!confirms(|fresh| fresh.members[1].node = 77));
+        assert!(!confirms(|fresh| fresh.is_updated = true));
+        assert!(!confirms(|fresh| fresh.recommended = Some(5)));
+        assert!(!confirms(|fresh| fresh.bounds = 5..=5));
+        assert!(!confirms(|fresh| fresh.pods = 6));
     }
 }
