@@ -14,6 +14,7 @@ use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::app::App;
+use super::auth::recheck;
 use super::call::Call;
 use super::problem::Refused;
 use super::service::artifacts::Coding;
@@ -69,10 +70,10 @@ impl Taken {
         let coding = coding(&parts.headers).map_err(Refused::coding)?;
         let take = take(app, &parts.headers, coding, body);
         let Some(call) = parts.extensions.get::<Call>() else { return Ok(take.await?) };
-        match tokio::time::timeout_at(call.deadline.into(), take).await {
-            Ok(taken) => Ok(taken?),
-            Err(_) => Err(Refusal::new(Code::DeadlineExceeded, "the body did not come in time").into()),
-        }
+        let late = |_| Refusal::new(Code::DeadlineExceeded, "the body did not come in time");
+        let taken = tokio::time::timeout_at(call.deadline.into(), take).await.map_err(late)??;
+        recheck::after_body(app, call)?;
+        Ok(taken)
     }
 }
 

@@ -23,6 +23,8 @@ const KEY_BYTES_MAX: usize = 512;
 /// The circumstances of one call.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
+    /// When its headers were checked.
+    pub(crate) began: Instant,
     /// When the caller stops waiting.
     pub(crate) deadline: Instant,
     /// Whether the caller said so itself.
@@ -57,8 +59,9 @@ impl Call {
                 Some(Key::new(path, text)?)
             }
         };
-        let deadline = Instant::now() + timeout;
-        Ok(Self { deadline, timeout_given: given.is_some(), key, caller, context: None, target: Arc::default() })
+        let began = Instant::now();
+        let (deadline, timeout_given) = (began + timeout, given.is_some());
+        Ok(Self { began, deadline, timeout_given, key, caller, context: None, target: Arc::default() })
     }
 
     /// The same call, its key taken for the text in its quotes if it has some.
@@ -132,8 +135,13 @@ impl Call {
     /// The caller's key, or one for this call alone: a write that was done and whose answer was lost would
     /// otherwise be done twice, or refuse its own repetition.
     pub(crate) fn remembered(&self, scope: &str, body: [u8; 16]) -> Idempotency {
+        self.remembered_part(scope, body, "")
+    }
+
+    /// The same for one of several writes of a call.
+    pub(crate) fn remembered_part(&self, scope: &str, body: [u8; 16], part: &str) -> Idempotency {
         let own = || Idempotency { key: uuid::Uuid::new_v4().into_bytes(), body, kept_ms: limits::IDEMPOTENCY_OWN_MS };
-        self.idempotency(scope, body, "").unwrap_or_else(own)
+        self.idempotency(scope, body, part).unwrap_or_else(own)
     }
 }
 

@@ -16,6 +16,7 @@ pub mod scaling;
 pub mod schedules;
 pub mod streams;
 mod subworkflow_inputs;
+mod waits;
 pub mod webhooks;
 
 use std::path::Path;

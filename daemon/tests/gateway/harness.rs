@@ -12,6 +12,7 @@ use bravo_common::telemetry::Telemetry;
 use bravo_daemon::dev;
 use bravo_daemon::node::Node;
 use bravo_gateway::Gateway;
+use bravo_services::Services;
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -19,6 +20,8 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
+
+use crate::scratch;
 
 /// Where the nodes serve.
 pub(crate) fn nodes() -> &'static [SocketAddr] {
@@ -39,7 +42,7 @@ pub(crate) fn nodes() -> &'static [SocketAddr] {
 /// A node that is a cluster of its own.
 pub(crate) async fn lone_node() -> SocketAddr {
     nodes();
-    let dir = tempfile::tempdir().unwrap().keep();
+    let dir = scratch::folder();
     let config = dev::configs(&dir, 1, base_port() + 30).unwrap().remove(0);
     serve(&config, TELEMETRY.get().unwrap().clone()).await
 }
@@ -77,11 +80,20 @@ pub(crate) async fn restarted_node(first: impl AsyncFnOnce(SocketAddr)) -> Socke
     address
 }
 
+/// A node that is a cluster of its own, and the way to its parts.
+pub(crate) async fn own_services(config: &Config) -> (SocketAddr, Services) {
+    let node = Node::start(config).await.unwrap();
+    let services = node.services.clone();
+    let address = open(node, config, TELEMETRY.get().unwrap().clone()).await;
+    until_ready(&[address]).await;
+    (address, services)
+}
+
 /// The configuration of a node that is a cluster of its own.
 pub(crate) fn own_config() -> Config {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     nodes();
-    let dir = tempfile::tempdir().unwrap().keep();
+    let dir = scratch::folder();
     let port = 29_100 + (std::process::id() % 25) as u16 * 120 + NEXT.fetch_add(1, Ordering::Relaxed) * 4;
     dev::configs(&dir, 1, port).unwrap().remove(0)
 }
@@ -89,7 +101,7 @@ pub(crate) fn own_config() -> Config {
 /// A node that is a cluster of its own and delivers to no private address.
 pub(crate) async fn strict_node() -> SocketAddr {
     nodes();
-    let dir = tempfile::tempdir().unwrap().keep();
+    let dir = scratch::folder();
     let mut config = dev::configs(&dir, 1, base_port() + 35).unwrap().remove(0);
     config.webhooks.allow_private = false;
     serve(&config, TELEMETRY.get().unwrap().clone()).await
@@ -111,7 +123,7 @@ pub(crate) fn data_dirs() -> &'static [PathBuf] {
 }
 
 async fn start() -> Vec<SocketAddr> {
-    let dir = tempfile::tempdir().unwrap().keep();
+    let dir = scratch::folder();
     let mut configs = dev::configs(&dir, 3, base_port()).unwrap();
     DATA_DIRS.set(configs.iter().map(|config| config.node.data_dir.clone()).collect()).unwrap();
     let telemetry = TELEMETRY.get_or_init(|| Telemetry::init(&configs[0]).unwrap()).clone();
@@ -165,7 +177,7 @@ pub(crate) async fn until_ready(nodes: &[SocketAddr]) {
 /// Another cluster of three nodes, which nobody has used: for one test alone.
 pub(crate) async fn empty_cluster() -> (Vec<SocketAddr>, Arc<Cluster>) {
     nodes();
-    let dir = tempfile::tempdir().unwrap().keep();
+    let dir = scratch::folder();
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let port = base_port() + 2 + NEXT.fetch_add(1, Ordering::Relaxed) * 3;
     let (mut addresses, mut cluster) = (Vec::new(), None);

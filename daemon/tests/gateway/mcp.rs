@@ -104,7 +104,9 @@ async fn what_is_no_message_of_the_protocol_is_refused_by_its_codes() {
     let code = |answer: Answer| (answer.status.as_u16(), answer.json()["error"]["code"].as_i64().unwrap());
     assert_eq!(code(post("/mcp", "{").await), (400, -32_700));
     let token = json!({"_meta": {"progressToken": "t".repeat(300)}});
-    assert_eq!(code(post("/mcp", request("ping", token)).await), (400, -32_600));
+    assert_eq!(code(post("/mcp", request("ping", token)).await), (200, -32_602));
+    let mistyped = post("/mcp", request("tools/call", json!({"name": 3}))).await;
+    assert_eq!((mistyped.json()["id"].take(), code(mistyped)), (json!(7), (200, -32_602)));
     assert_eq!(code(post("/mcp", "[]").await), (400, -32_600));
     assert_eq!(code(post("/mcp", request("resources/list", json!({}))).await), (200, -32_601));
     assert_eq!(code(post("/mcp", request("tools/call", json!({"name": "mcp-none"}))).await), (200, -32_602));
@@ -117,4 +119,16 @@ async fn what_is_no_message_of_the_protocol_is_refused_by_its_codes() {
     let notice = json!({"jsonrpc": "2.0", "method": "notifications/initialized"}).to_string();
     assert_eq!(post("/mcp", notice).await.status, StatusCode::ACCEPTED);
     assert_eq!(get("/mcp").await.status, StatusCode::METHOD_NOT_ALLOWED);
+}
+
+#[tokio::test]
+async fn a_tool_that_takes_one_of_some_words_gets_the_callers_or_the_templates() {
+    let tasks = json!([{"id": "only", "queue": "mcp-word", "input": "{{ input }}"}]);
+    let document = json!({"parameters": {"enum": ["a", "b"]}, "input": "a", "tasks": tasks});
+    put("/api/v1/templates/mcp-word", document.to_string()).await.ok();
+    for (arguments, word) in [(json!({"input": "b"}), "b"), (json!("b"), "b"), (json!({}), "a")] {
+        let called = post("/mcp", request("tools/call", json!({"name": "mcp-word", "arguments": arguments})));
+        let answer = tokio::join!(called, echo("mcp-word")).0.ok();
+        assert_eq!(answer["result"]["structuredContent"]["result"], json!([word]), "{answer}");
+    }
 }

@@ -306,3 +306,23 @@ async fn runs_are_there_over_grpc() {
     let unasked = client.make_answer_link(proto::MakeAnswerLinkRequest { id, name: "s".into(), ttl_ms: None }).await;
     assert_eq!(unasked.unwrap_err().code(), tonic::Code::NotFound);
 }
+
+#[tokio::test]
+async fn questions_of_one_partition_are_listed_page_by_page_and_an_answer_can_be_repeated() {
+    post("/api/v1/jobs", json!({"queue": "asks-twice", "project_id": "asks-twice"}).to_string()).await.ok();
+    let (id, job) = next("asks-twice").await;
+    let ask = |kind| json!({"key": kind, "signal": "ok", "question": {"title": kind, "schema": {"type": kind}}});
+    assert_eq!(park(&job, json!([ask("boolean"), ask("string")])).await["parked"], true);
+    let list = "/api/v1/questions?project_id=asks-twice&limit=1";
+    let first = get(list).await.ok();
+    let cursor = first["next_cursor"].as_str().unwrap();
+    assert_eq!(cursor.len() * 3 / 4, 29 + 2, "a place and a partition");
+    let second = get(&format!("{list}&cursor={cursor}")).await.ok();
+    assert_eq!([&first["questions"][0]["title"], &second["questions"][0]["title"]], ["boolean", "string"]);
+    assert_eq!(second["next_cursor"], Value::Null);
+
+    let path = format!("/api/v1/jobs/{id}/signals/ok");
+    let answer = async |key| call_at(nodes()[1], Method::POST, &path, &[("idempotency-key", key)], "true").await;
+    assert_eq!(answer("first").await.ok(), answer("first").await.ok());
+    assert_eq!(answer("second").await.code(), "invalid_argument");
+}

@@ -100,6 +100,15 @@ async fn a_backfill_into_a_full_history_repeats_no_tick_that_it_pushes_out() {
     for first in (1..=500).step_by(20) {
         backfill("full", &at(first), &at(first + 19)).await.ok();
     }
-    let answer = backfill("full", &at(0), &at(5)).await.ok();
+    let keyed = async |to| {
+        let body = json!({"from": at(0), "to": at(to)}).to_string();
+        call_at(nodes()[0], Method::POST, "/api/v1/schedules/full/backfill", &[("idempotency-key", "k")], body).await
+    };
+    let first = keyed(5).await.ok();
+    assert_eq!((ticks(&first["started"]).len(), ticks(&first["existing"]).len()), (1, 5));
+    assert_eq!(keyed(5).await.ok()["started"], first["started"]);
+    assert_eq!(keyed(6).await.code(), "idempotency_key_reuse");
+
+    let answer = backfill("full", &at(1), &at(6)).await.ok();
     assert_eq!((ticks(&answer["started"]).len(), ticks(&answer["existing"]).len()), (1, 5));
 }

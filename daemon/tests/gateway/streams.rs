@@ -130,7 +130,11 @@ async fn only_who_holds_a_run_tells_something_in_its_name() {
 async fn when_another_node_comes_to_lead_who_watches_hears_that_something_is_missed_and_then_goes_on() {
     let (nodes, cluster) = empty_cluster().await;
     until_spread(nodes[0]).await;
+    // A limit keeps the queue's jobs in one partition.
+    call_at(nodes[0], Method::PUT, "/api/v1/queues/told-on", &[], json!({"max_in_flight": 10}).to_string()).await.ok();
     let run = Held::new(&nodes, "told-on").await;
+    let mut unwatched = Held::new(&nodes, "told-on").await;
+    unwatched.emit(0, json!([{"step": "s", "data": "lost"}])).await.ok();
     let mut watching = [run.watch(0, None).await, run.watch(1, None).await, run.watch(2, None).await];
     run.emit(0, json!([{"step": "s", "data": "a"}])).await.ok();
     for stream in &mut watching {
@@ -151,6 +155,11 @@ async fn when_another_node_comes_to_lead_who_watches_hears_that_something_is_mis
         assert_eq!(rest(stream).await, ["b", "end succeeded"]);
     }
     assert_eq!(rest(run.watch(0, None).await).await, ["missed", "b", "end succeeded"]);
+
+    let nack = json!({"nacks": [{"id": unwatched.id, "lease_token": unwatched.token, "retry_in_ms": 0}]});
+    unwatched.post(0, "/api/v1/jobs/nack", nack.to_string()).await.ok();
+    unwatched.lease("told-on").await;
+    assert_eq!(said(&unwatched.watch(0, None).await.next().await), "missed", "a new lease does not hide the loss");
 }
 
 #[tokio::test]

@@ -381,3 +381,34 @@ async fn private_addresses_are_refused_unless_they_are_allowed() {
     assert_eq!(delivery["state"], "scheduled", "it is tried again: names change");
     assert!(receiver.seen().is_empty());
 }
+
+#[tokio::test]
+async fn a_repeated_put_does_not_show_a_secret_that_was_set_since() {
+    let body = json!({"url": Receiver::start(&[], Duration::ZERO).await.url, "events": ["job.dead"]});
+    let (path, headers) = ("/api/v1/webhooks/h?project_id=wh-rotated", [("idempotency-key", "first")]);
+    let secret =
+        async || call_at(nodes()[0], Method::PUT, path, &headers, body.to_string()).await.ok()["secret"].take();
+    let first = secret().await;
+    assert!(first.is_string() && secret().await == first);
+    let mut rotated = body.clone();
+    rotated["secret"] = format!("whsec_{}", STANDARD.encode([7; 32])).into();
+    hook("h", "wh-rotated", rotated).await.ok();
+    assert_eq!(secret().await, Value::Null);
+}
+
+#[tokio::test]
+async fn a_dead_delivery_is_retried_though_its_project_has_used_up_its_quota() {
+    let receiver = Receiver::start(&[(410, None)], Duration::ZERO).await;
+    hook("h", "wh-quota", json!({"url": receiver.url, "events": ["job.enqueued"]})).await.ok();
+    put("/api/v1/quotas/wh-quota", r#"{"jobs_max": 1}"#).await.ok();
+    enqueue("wh-quota", "wh-quota", 1).await;
+    for _ in 0..1_200 {
+        let dead = get("/api/v1/jobs?queue=bravo.webhooks&state=dead&project_id=wh-quota").await.ok();
+        if let Some(id) = dead["jobs"][0]["id"].as_str() {
+            post(&format!("/api/v1/jobs/{id}/retry"), "").await.ok();
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    panic!("no delivery died");
+}

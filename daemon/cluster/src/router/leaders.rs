@@ -12,7 +12,7 @@ use super::Cluster;
 use super::calls::wrong_reply;
 use crate::protocol::{
     AnyAnswer, AnyQuery, Call, Delivery, LeaseJobs, Propose, PutMarker, Query, QueryLeader, Request, Response,
-    TransferLeadership,
+    TransferLeadership, queries,
 };
 use crate::query;
 use crate::raft::group::Group;
@@ -60,6 +60,12 @@ impl Cluster {
             match self.call_leader(group, Propose { group, command, is_new }, repeat, deadline).await {
                 // The leader has yet to apply the rules that this node goes by, and has proposed nothing.
                 Err(refusal) if is_short && refusal.code == Code::Conflict => {}
+                // The leader sheds before it looks at the key, and a repetition brings nothing new.
+                Err(refusal) if is_new && refusal.code == Code::Shed => {
+                    let Some(key) = envelope.idempotency else { return Err(refusal) };
+                    let kept = Box::pin(self.read(group, queries::Kept { key }, deadline)).await;
+                    break kept.ok().flatten().ok_or(refusal)?;
+                }
                 outcome => break outcome?,
             }
         };

@@ -112,7 +112,8 @@ impl Door {
         };
         let query = queries::Key { id: id.clone() };
         let found = cluster.read(META_GROUP, query, Instant::now() + ASK_PATIENCE).await?;
-        self.holder(cluster, text, found.into_iter().next().ok_or_else(unknown)?)
+        let caller = self.holder(cluster, text, found.into_iter().next().ok_or_else(unknown)?)?;
+        Ok(Caller { confirmed_at: Some(Instant::now()), ..caller })
     }
 
     /// Who holds this key, if that is its secret and its time is not over.
@@ -126,7 +127,14 @@ impl Door {
         }
         self.note_use(&key, now);
         let ApiKey { id, project, roles, .. } = key;
-        Ok(Caller { actor: format!("key:{id}").into(), project, roles, key: Some(id), certificate: None })
+        Ok(Caller {
+            actor: format!("key:{id}").into(),
+            project,
+            roles,
+            key: Some(id),
+            confirmed_at: None,
+            certificate: None,
+        })
     }
 
     /// Whether what a stream or a long call was opened with still holds, as this node knows: they outlive the check at
@@ -139,12 +147,15 @@ impl Door {
         else {
             return Ok(());
         };
-        in_touch(cluster.staleness_ms(META_GROUP))?;
+        let since_confirmed = caller.confirmed_at.map(|at| at.elapsed());
+        let staleness_ms = cluster.staleness_ms(META_GROUP);
+        in_touch(staleness_ms)?;
         let now = cluster.now(META_GROUP);
         let key = cluster.group(META_GROUP).and_then(|meta| query::key(&meta.replica, id));
-        match key.filter(|key| key.expires_at.is_none_or(|end| end > now)) {
-            Some(_) => Ok(()),
-            None => Err(Refusal::new(Code::Unauthenticated, "this API key does not hold any more")),
+        match key {
+            Some(key) if key.expires_at.is_none_or(|end| end > now) => Ok(()),
+            None if may_yet_arrive(since_confirmed, staleness_ms) => Ok(()),
+            _ => Err(Refusal::new(Code::Unauthenticated, "this API key does not hold any more")),
         }
     }
 
@@ -183,7 +194,14 @@ impl Door {
 fn certified(certificate: &ClientCertificate) -> Result<Caller, Refusal> {
     let ClientCertificate { project, roles, name, shown } = certificate.clone();
     shown.holds(wall_clock())?;
-    Ok(Caller { actor: format!("cert:{name}").into(), project, roles, key: None, certificate: Some(shown) })
+    Ok(Caller {
+        actor: format!("cert:{name}").into(),
+        project,
+        roles,
+        key: None,
+        confirmed_at: None,
+        certificate: Some(shown),
+    })
 }
 
 /// Refuses to say which keys hold where some may have been revoked that this node has not heard of.
@@ -193,6 +211,11 @@ fn in_touch(staleness_ms: u64) -> Result<(), Refusal> {
     }
     let detail = "this node has not heard of the cluster for too long to know which keys hold";
     Err(Refusal::retry_after(Code::NoLeader, detail, 1_000))
+}
+
+/// Whether a key that the replica lacks may be new rather than revoked: the replica is older than the leader's confirmation.
+fn may_yet_arrive(since_confirmed: Option<Duration>, staleness_ms: u64) -> bool {
+    since_confirmed.is_some_and(|since| since.as_millis() <= u128::from(staleness_ms))
 }
 
 /// The key that came with a request; `Some(None)`: something came that is none.
@@ -232,6 +255,14 @@ mod tests {
     fn a_node_that_is_out_of_touch_does_not_say_which_keys_hold() {
         assert!(in_touch(STALE_MS_MAX).is_ok());
         assert_eq!(in_touch(STALE_MS_MAX + 1).unwrap_err().code, Code::NoLeader);
+    }
+
+    #[test]
+    fn a_new_key_counts_as_revoked_only_once_the_replica_has_caught_up() {
+        let second = Some(Duration::from_secs(1));
+        assert!(may_yet_arrive(second, 1_500));
+        assert!(!may_yet_arrive(second, 500));
+        assert!(!may_yet_arrive(None, 1_500), "the replica had this key before");
     }
 
     #[test]

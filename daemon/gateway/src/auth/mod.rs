@@ -10,9 +10,10 @@ pub(crate) mod access;
 pub(crate) mod audit;
 mod door;
 mod noted;
+pub(crate) mod recheck;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bravo_model::key::Roles;
 use bravo_model::{Code, Name, Refusal};
@@ -41,6 +42,8 @@ pub(crate) struct Caller {
     pub(crate) roles: Roles,
     /// The id of the key that it came with.
     pub(crate) key: Option<Name>,
+    /// When the leader confirmed that key, if this node did not have it yet.
+    confirmed_at: Option<Instant>,
     /// The certificate that it came with.
     pub(crate) certificate: Option<Arc<Shown>>,
 }
@@ -48,13 +51,27 @@ pub(crate) struct Caller {
 impl Caller {
     /// Where nobody needs to say who they are, anybody may do anything.
     pub(crate) fn anybody() -> Self {
-        Self { actor: ANONYMOUS.into(), project: None, roles: Roles::ADMIN, key: None, certificate: None }
+        Self {
+            actor: ANONYMOUS.into(),
+            project: None,
+            roles: Roles::ADMIN,
+            key: None,
+            confirmed_at: None,
+            certificate: None,
+        }
     }
 
     /// Somebody with a signed link, which this actor made, to something of a project. It has no role.
     pub(crate) fn linked(maker: &str, project: Name) -> Self {
         let actor = format!("{LINKED}{maker}").into();
-        Self { actor, project: Some(project), roles: Roles::default(), key: None, certificate: None }
+        Self {
+            actor,
+            project: Some(project),
+            roles: Roles::default(),
+            key: None,
+            confirmed_at: None,
+            certificate: None,
+        }
     }
 
     pub(crate) fn has_link(&self) -> bool {

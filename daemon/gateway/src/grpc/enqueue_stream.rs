@@ -19,6 +19,7 @@ use tonic::{Status, Streaming};
 use super::jobs::ENQUEUE;
 use super::{digest, enter, late, leaves};
 use crate::app::App;
+use crate::auth::recheck;
 use crate::call::Call;
 use crate::service;
 use crate::service::placement_rules::placing;
@@ -26,14 +27,21 @@ use crate::service::placement_rules::placing;
 /// Batches of one stream that are under way; the rest waits in the connection's window.
 const BATCHES_MAX: usize = 64;
 
-/// Answers batches until the caller half-closes the stream, or the node takes its leave: then it says so, and did nothing
-/// of what it has not answered.
+/// Answers batches until the caller half-closes the stream. If the node stops or the caller's key ends first, it says so,
+/// and did nothing of what it has not answered.
 pub(super) fn run(
     app: Arc<App>,
     call: Call,
     batches: Streaming<proto::EnqueueBatch>,
 ) -> BoxStream<'static, Result<proto::EnqueueResult, Status>> {
-    let leave = app.drain.clone().cancelled_owned();
+    let leave = {
+        let (app, caller) = (app.clone(), call.caller.clone());
+        async move { app.drain.run_until_cancelled(recheck::until_revoked(&app, &caller)).await }
+    };
+    let reason = {
+        let (app, caller) = (app.clone(), call.caller.clone());
+        move || recheck::revoked(&app, &caller).unwrap_or_else(leaves)
+    };
     let answer = move |batch: Result<proto::EnqueueBatch, Status>| {
         let (app, call) = (app.clone(), call.clone());
         async move {
@@ -55,7 +63,7 @@ pub(super) fn run(
         closed.store(true, Ordering::Relaxed);
         Poll::Ready(None)
     });
-    let left = async move { (!is_half_closed.load(Ordering::Relaxed)).then(|| Err(status_of(leaves()))) };
+    let left = async move { (!is_half_closed.load(Ordering::Relaxed)).then(|| Err(status_of(reason()))) };
     let answers = batches.chain(end).take_until(leave).map(answer).buffer_unordered(BATCHES_MAX);
     answers.chain(stream::once(left).filter_map(std::future::ready)).boxed()
 }

@@ -7,19 +7,23 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use bravo_api::convert::reads::Freshness;
 use bravo_api::json::{RawJson, WorkflowAnswer};
+use bravo_api::large::names_within;
 use bravo_api::proto;
 use bravo_model::workflow::WorkflowId;
 use bravo_model::{Code, Refusal};
+use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::rpc::{self, Failure, Params, Tag};
-use super::tools::{self, INPUT, RESULT};
+use super::schema::{self, INPUT};
+use super::tools::{self, RESULT};
 use crate::app::App;
 use crate::call::{Call, hash};
 use crate::canonical_json;
@@ -40,7 +44,10 @@ pub(super) async fn serve(app: Arc<App>, call: Call, in_flight: &InFlight, id: V
     let workflow = match begin(&app, &call, &name, arguments).await {
         Ok(Some(workflow)) => workflow,
         Ok(None) => return Failure::params(format!("there is no tool {name:?}")).answer(&id),
-        Err(refusal) => return rpc::answer(&id, &ToolResult::refused(&refusal)),
+        // The status is 200, so the audit log needs the code to see a refusal.
+        Err(refusal) => {
+            return (Extension(refusal.code), rpc::answer(&id, &ToolResult::refused(&refusal))).into_response();
+        }
     };
     in_flight.leave();
     let follow =
@@ -64,9 +71,9 @@ pub(super) async fn serve(app: Arc<App>, call: Call, in_flight: &InFlight, id: V
 
 /// The workflow that the call waits for; none if there is no such tool.
 async fn begin(app: &Arc<App>, call: &Call, tool: &str, arguments: RawJson) -> Result<Option<WorkflowId>, Refusal> {
+    let members = || serde_json::from_slice::<BTreeMap<String, RawJson>>(&arguments.0).unwrap_or_default();
     let member = |name: &str| {
-        let mut members = serde_json::from_slice::<BTreeMap<String, RawJson>>(&arguments.0).unwrap_or_default();
-        members.remove(name).ok_or_else(|| Refusal::new(Code::InvalidArgument, format!("{name}: missing")))
+        members().remove(name).ok_or_else(|| Refusal::new(Code::InvalidArgument, format!("{name}: missing")))
     };
     if tool == RESULT {
         let id = serde_json::from_slice::<String>(&member("workflow_id")?.0).unwrap_or_default().parse()?;
@@ -74,7 +81,13 @@ async fn begin(app: &Arc<App>, call: &Call, tool: &str, arguments: RawJson) -> R
     }
     tools::may_start(app, call)?;
     let Some(template) = tools::template(app, call, tool).await? else { return Ok(None) };
-    let input = if tools::is_wrapped(&template) { member(INPUT)?.0 } else { arguments.0.clone() };
+    let input = match (schema::is_wrapped(&template) && arguments.0.starts_with(b"{")).then(|| member(INPUT)) {
+        None => arguments.0.clone(),
+        Some(Err(_)) if template.input.is_some() && members().is_empty() => Bytes::new(),
+        // The name of a large value is an object, whatever it stands for.
+        Some(Err(_)) if !names_within(&arguments.0).is_empty() => arguments.0.clone(),
+        Some(input) => input?.0,
+    };
     let mut request =
         proto::StartWorkflowRequest { name: tool.into(), template: tool.into(), input, ..Default::default() };
     call.caller.fill(&mut request.project_id);
@@ -93,10 +106,7 @@ async fn outcome(app: &Arc<App>, call: &Call, id: WorkflowId) -> ToolResult {
     };
     let outcome = match read.await {
         Ok(workflow) => Outcome::of(workflow),
-        Err(refusal) => {
-            let error = Some(format!("it was started, and cannot be read now: {}", refusal.detail));
-            Outcome { workflow_id: id.to_string(), status: "unknown".into(), error, ..Outcome::default() }
-        }
+        Err(refusal) => Outcome::unread(id, &refusal),
     };
     let text = serde_json::to_string(&outcome).unwrap_or_default();
     let is_error = !matches!(outcome.status.as_str(), Some("succeeded" | "running" | "paused"));
@@ -135,6 +145,18 @@ struct Outcome {
 }
 
 impl Outcome {
+    /// The refusal's detail is left out: it may advise repeating the call, which would start a second workflow.
+    fn unread(id: WorkflowId, refusal: &Refusal) -> Self {
+        let error = match refusal.code {
+            Code::NotFound => "the workflow has ended and is no longer kept: do not start it again".into(),
+            code => format!(
+                "the workflow was started and cannot be read now ({}): do not start it again, call {RESULT} with its id",
+                code.as_str()
+            ),
+        };
+        Self { workflow_id: id.to_string(), status: "unknown".into(), error: Some(error), ..Self::default() }
+    }
+
     fn of(workflow: proto::Workflow) -> Self {
         let tasks = &workflow.tasks;
         let results_left_out = tasks.iter().filter(|task| task.result_left_out).map(|task| task.id.clone()).collect();
@@ -148,5 +170,17 @@ impl Outcome {
         });
         let WorkflowAnswer { id, status, error, .. } = WorkflowAnswer::whole(workflow);
         Self { workflow_id: id, status: json!(status), result, results_left_out, error }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_model_is_told_to_ask_for_a_result_that_could_not_be_read() {
+        let refusal = Refusal::new(Code::DeadlineExceeded, "repeat with the same key");
+        let error = Outcome::unread("w0-1".parse().unwrap(), &refusal).error.unwrap();
+        assert!(error.contains(RESULT) && !error.contains("repeat"), "{error}");
     }
 }

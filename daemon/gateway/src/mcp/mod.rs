@@ -5,6 +5,7 @@
 
 mod call;
 mod rpc;
+mod schema;
 mod tools;
 
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use crate::body::Taken;
 use crate::call::Call;
 use crate::front::InFlight;
 use crate::paths;
-use rpc::{Failure, Message, Tag};
+use rpc::{Failure, Message, Params, Tag};
 
 /// The versions in which each request stands for itself.
 const STATELESS: [&str; 1] = ["2026-07-28"];
@@ -56,8 +57,12 @@ async fn serve(
     if !STATELESS.contains(&version) && !WITH_HANDSHAKE.contains(&version) {
         return Failure::version(version, &[&STATELESS[..], &WITH_HANDSHAKE].concat()).answer(&id);
     }
+    let params = match Params::parse(message.params) {
+        Ok(params) => params,
+        Err(failure) => return failure.answer(&id),
+    };
     // Proxies may let requests through by these headers, so the body must not say something else.
-    let mirrored = [("mcp-method", Some(method)), ("mcp-name", message.params.name.as_deref())];
+    let mirrored = [("mcp-method", Some(method)), ("mcp-name", params.name.as_deref())];
     if let Some((name, _)) = mirrored.iter().find(|(name, said)| header(name).is_some_and(|value| Some(value) != *said))
     {
         return Failure::mismatch(name).answer(&id);
@@ -65,7 +70,7 @@ async fn serve(
     let server = json!({"name": "bravo", "version": env!("CARGO_PKG_VERSION")});
     let result = match method {
         "initialize" => {
-            let asked = message.params.protocol_version.as_deref();
+            let asked = params.protocol_version.as_deref();
             let agreed = WITH_HANDSHAKE.into_iter().find(|one| Some(*one) == asked).unwrap_or(WITH_HANDSHAKE[0]);
             Ok(
                 json!({"protocolVersion": agreed, "capabilities": {"tools": {}}, "serverInfo": server, "instructions": INSTRUCTIONS}),
@@ -78,8 +83,8 @@ async fn serve(
             "_meta": {"io.modelcontextprotocol/serverInfo": server},
         }))),
         "ping" => Ok(json!({})),
-        "tools/list" => tools::list(&app, &call, message.params.cursor).await.map(rpc::uncached),
-        "tools/call" => return call::serve(app, call, &in_flight, id, message.params).await,
+        "tools/list" => tools::list(&app, &call, params.cursor).await.map(rpc::uncached),
+        "tools/call" => return call::serve(app, call, &in_flight, id, params).await,
         _ => Err(Failure::no_method(method, STATELESS.contains(&version))),
     };
     match result {

@@ -14,8 +14,8 @@ pub(super) struct Message {
     jsonrpc: String,
     pub(super) id: Option<Tag>,
     pub(super) method: Option<String>,
-    #[serde(default)]
-    pub(super) params: Params,
+    /// Parsed later, so that a mistake in them is answered under the request's id.
+    pub(super) params: Option<RawJson>,
 }
 
 /// What any of the methods takes.
@@ -29,6 +29,13 @@ pub(super) struct Params {
     pub(super) arguments: Option<RawJson>,
     #[serde(rename = "_meta")]
     pub(super) meta: Meta,
+}
+
+impl Params {
+    pub(super) fn parse(text: Option<RawJson>) -> Result<Self, Failure> {
+        let Some(RawJson(text)) = text else { return Ok(Self::default()) };
+        serde_json::from_slice(&text).map_err(|error| Failure::params(format!("params: {error}")))
+    }
 }
 
 /// What a request says about itself.

@@ -9,6 +9,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::rpc::Failure;
+use super::schema;
 use crate::app::App;
 use crate::auth::access;
 use crate::call::Call;
@@ -17,8 +18,6 @@ use crate::service::templates;
 
 /// The tool that waits.
 pub(super) const RESULT: &str = "bravo_result";
-/// The one argument of a tool whose template takes something else than an object.
-pub(super) const INPUT: &str = "input";
 /// Templates of one page.
 const PAGE: usize = 100;
 
@@ -31,7 +30,7 @@ pub(super) async fn list(app: &Arc<App>, call: &Call, cursor: Option<String>) ->
     let page =
         templates::list(app, call, "", &Page { limit: PAGE, cursor, freshness: Freshness::Linearizable }).await?;
     for listed in page.templates {
-        tools.extend(template(app, call, &listed.name).await?.map(|template| tool(&listed.name, template)));
+        tools.extend(template(app, call, &listed.name).await?.map(|template| tool(&listed.name, &template)));
     }
     let mut result = json!({"tools": tools});
     if !page.next_cursor.is_empty() {
@@ -57,23 +56,8 @@ pub(super) async fn template(app: &Arc<App>, call: &Call, tool: &str) -> Result<
     }
 }
 
-/// Arguments of tools are objects, so any other input is their member [`INPUT`].
-pub(super) fn is_wrapped(template: &Template) -> bool {
-    template.parameters.as_ref().and_then(|schema| schema.get("type")).is_some_and(|kind| kind != "object")
-}
-
-fn tool(name: &str, template: Template) -> Value {
-    let is_wrapped = is_wrapped(&template);
-    let mut schema = template.parameters.unwrap_or_else(|| json!({}));
-    if is_wrapped {
-        // References point to the root.
-        let definitions = schema.as_object_mut().and_then(|members| members.remove("$defs"));
-        schema = json!({"properties": {INPUT: schema}, "required": [INPUT], "$defs": definitions.unwrap_or(json!({}))});
-    }
-    if let Some(members) = schema.as_object_mut() {
-        members.insert("type".into(), "object".into());
-    }
-    json!({"name": name, "description": template.description, "inputSchema": schema})
+fn tool(name: &str, template: &Template) -> Value {
+    json!({"name": name, "description": template.description, "inputSchema": schema::of(template)})
 }
 
 fn result_tool() -> Value {

@@ -23,6 +23,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::extract::{Artifact, Asked, Project};
 use super::{coding, conditions};
 use crate::app::App;
+use crate::auth::recheck;
 use crate::call::Call;
 use crate::incoming;
 use crate::paths;
@@ -163,15 +164,15 @@ async fn bytes(
     if let Some(turn) = turn
         && let Some(place) = app.artifact_turns.coder(turn).await?
     {
-        let mut response = in_time(call, turned(app, method, (source, manifest), turn, place)).await?;
+        let mut response = in_time(call, turned(app, method, call, (source, manifest), turn, place)).await?;
         conditions::weak_etag(response.headers_mut(), &manifest.etag());
         return Ok(response);
     }
     match asking {
-        Asking::All => in_time(call, content(app, method, (source, manifest), 0..manifest.size)).await,
+        Asking::All => in_time(call, content(app, method, call, (source, manifest), 0..manifest.size)).await,
         Asking::Part(part) => {
             let shown = format!("bytes {}-{}/{}", part.start, part.end - 1, manifest.size);
-            let mut response = in_time(call, content(app, method, (source, manifest), part)).await?;
+            let mut response = in_time(call, content(app, method, call, (source, manifest), part)).await?;
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
             set(response.headers_mut(), CONTENT_RANGE, &shown);
             Ok(response)
@@ -264,6 +265,7 @@ fn of_the_whole(query: Option<&str>) -> Result<(), Refusal> {
 async fn content(
     app: &Arc<App>,
     method: &Method,
+    call: &Call,
     (source, manifest): (&Source, &Manifest),
     part: Range<u64>,
 ) -> Result<Response, Refused> {
@@ -271,7 +273,7 @@ async fn content(
     let body = if *method == Method::HEAD || length == 0 {
         Body::empty()
     } else {
-        Body::from_stream(artifacts::stream(app, source, manifest, part).await?)
+        recheck::download(app, call, artifacts::stream(app, source, manifest, part).await?)
     };
     let mut response = Response::new(body);
     let headers = response.headers_mut();
@@ -288,6 +290,7 @@ async fn content(
 async fn turned(
     app: &Arc<App>,
     method: &Method,
+    call: &Call,
     (source, manifest): (&Source, &Manifest),
     turn: Turn,
     place: OwnedSemaphorePermit,
@@ -297,7 +300,7 @@ async fn turned(
         Body::from_stream(stream::empty::<Result<Bytes, Refusal>>())
     } else {
         let bytes = artifacts::stream(app, source, manifest, 0..manifest.size).await?;
-        Body::from_stream(artifacts::turned(app, bytes, turn, place).await?)
+        recheck::download(app, call, artifacts::turned(app, bytes, turn, place).await?)
     };
     let mut response = Response::new(body);
     let headers = response.headers_mut();

@@ -13,6 +13,8 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::extract::Asked;
 use crate::app::App;
+use crate::auth::recheck;
+use crate::call::Call;
 use crate::incoming;
 use crate::paths;
 use crate::problem::{self, Answered};
@@ -27,9 +29,9 @@ use crate::problem::{self, Answered};
     params(BackupQuery),
     responses((status = 200, description = "All that the cluster holds.", body = Vec<u8>, content_type = "application/octet-stream")),
 )]
-pub(super) async fn take(State(app): State<Arc<App>>, Asked(query): Asked<BackupQuery>) -> Answered {
+pub(super) async fn take(State(app): State<Arc<App>>, call: Call, Asked(query): Asked<BackupQuery>) -> Answered {
     let bytes = app.backups.take(query.incomplete == Some(true)).await?;
-    let mut response = Response::new(Body::from_stream(ReceiverStream::new(bytes)));
+    let mut response = Response::new(recheck::download(&app, &call, ReceiverStream::new(bytes)));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     Ok(response)
 }
@@ -45,6 +47,7 @@ pub(super) async fn take(State(app): State<Arc<App>>, Asked(query): Asked<Backup
     responses((status = 200, description = "All of it is there.", body = RestoreAnswer)),
 )]
 pub(super) async fn restore(State(app): State<Arc<App>>, Asked(query): Asked<RestoreQuery>, body: Body) -> Answered {
+    // The caller is not checked again: the restore itself may replace its key.
     let body = body.into_data_stream().map(|part| part.map_err(|error| incoming::refusal(&error)));
     problem::ok(&app.backups.restore(query.paused == Some(true), body).await?)
 }

@@ -252,7 +252,7 @@ pub(super) async fn events(
     let after = last_event_id(&headers)?;
     workflows::must_be_there(&app, &call, id).await?;
     let nothing_more = |read: workflows::Events| read.over && read.events.is_empty();
-    if after > 0 && workflows::events_here(&app, id, after).await?.is_some_and(nothing_more) {
+    if after > 0 && workflows::events_after(&app, id, after).await?.is_some_and(nothing_more) {
         // Tells a browser's EventSource that there is nothing to come back for.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }

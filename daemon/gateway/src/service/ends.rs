@@ -27,6 +27,7 @@ async fn wait(app: &App, call: &Call, end: AwaitEnd) -> Result<(), Refusal> {
     let _place = app.place_to_wait(&call.caller)?;
     let left = call.deadline.saturating_duration_since(Instant::now());
     let wait_ms = end.wait_ms.min((left - MARGIN.min(left / 4)).as_millis() as u64);
-    app.drain.run_until_cancelled(app.ends.wait(AwaitEnd { wait_ms, ..end })).await;
-    Ok(())
+    app.drain.run_until_cancelled(app.ends.wait(AwaitEnd { wait_ms, ..end }, call.caller.project.as_ref())).await;
+    // The key may have been revoked meanwhile.
+    app.door.holds(&app.cluster, &call.caller)
 }

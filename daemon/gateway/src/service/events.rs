@@ -13,9 +13,10 @@ use bravo_api::proto::{MissedEvents, WatchResponse};
 use bravo_cluster::Cluster;
 use bravo_cluster::events::{Noted, Place, Watcher};
 use bravo_cluster::protocol::TellWatched;
+use bravo_common::ids::META_GROUP;
 use bravo_common::telemetry::events::RequestShed;
 use bravo_model::happened::Happened;
-use bravo_model::{Code, Name, Refusal, webhook};
+use bravo_model::{Code, Name, Refusal, view, webhook};
 use futures_util::future::join_all;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
@@ -40,6 +41,10 @@ pub(crate) struct Watch {
     ready: VecDeque<Noted>,
     /// Its caller knows where it begins.
     is_placed: bool,
+    /// The cluster's number, once this node knows it.
+    cluster_number: Option<u64>,
+    /// The caller's cursor was of another cluster, and it has not heard `missed` yet.
+    is_from_elsewhere: bool,
     _place: OwnedSemaphorePermit,
 }
 
@@ -58,13 +63,15 @@ impl Watch {
         let (queue, mut project) = (name("queue", queue)?, name("project_id", project)?);
         // Nothing ever happens in another project.
         let nothing = !caller.narrow(&mut project);
-        let after = cursor.map(|cursor| places(what, cursor, app.cluster.partitions())).transpose()?;
+        let cluster_number = cluster_number(&app.cluster);
+        let after = cursor.map(|cursor| places(what, cursor, app.cluster.partitions(), cluster_number)).transpose()?;
+        let is_from_elsewhere = matches!(after, Some(None));
         let place = app.waiting.clone().try_acquire_owned().map_err(|_| {
             RequestShed { reason: "limits.waiting_leases_max" }.emit();
             Refusal::retry_after(Code::Shed, "as many calls wait at this node as may", 1_000)
         })?;
         // First, since a member that is down makes telling the others take a while.
-        let watcher = app.feed.watch(after);
+        let watcher = app.feed.watch(after.flatten());
         if app.feed.is_to_tell() {
             tell_others(&app.cluster).await;
         }
@@ -77,6 +84,8 @@ impl Watch {
             project,
             ready: VecDeque::new(),
             is_placed: false,
+            cluster_number,
+            is_from_elsewhere,
             _place: place,
         })
     }
@@ -87,7 +96,8 @@ impl Watch {
         let (began, quiet) = (Instant::now(), if self.is_placed { QUIET } else { Duration::ZERO });
         self.is_placed = true;
         loop {
-            if self.watcher.has_missed() {
+            self.cluster_number = self.cluster_number.or_else(|| cluster_number(&self.app.cluster));
+            if std::mem::take(&mut self.is_from_elsewhere) || self.watcher.has_missed() {
                 return Some(WatchResponse { cursor: self.cursor(), event: Some(Event::Missed(MissedEvents {})) });
             }
             while let Some(noted) = self.ready.pop_front() {
@@ -117,7 +127,7 @@ impl Watch {
 
     /// The place behind all that was looked at, whether or not it was told.
     fn cursor(&self) -> String {
-        postcard::to_stdvec(self.watcher.places()).map(|bytes| URL_SAFE_NO_PAD.encode(bytes)).unwrap_or_default()
+        cursor(self.watcher.places(), self.cluster_number)
     }
 
     fn wants(&self, happened: &Happened) -> bool {
@@ -141,9 +151,51 @@ async fn tell_others(cluster: &Arc<Cluster>) {
     let _ = tokio::time::timeout(TOLD_MAX, told).await;
 }
 
-fn places(what: &str, cursor: &str, partitions: u16) -> Result<Vec<Place>, Refusal> {
-    let bytes = URL_SAFE_NO_PAD.decode(cursor.trim()).ok();
-    let places: Option<Vec<Place>> = bytes.and_then(|bytes| postcard::from_bytes(&bytes).ok());
-    let places = places.filter(|places| places.len() == usize::from(partitions));
-    places.ok_or_else(|| Refusal::new(Code::InvalidArgument, format!("{what}: not one of this stream")))
+fn cluster_number(cluster: &Cluster) -> Option<u64> {
+    view::cluster_number(&*cluster.group(META_GROUP)?.replica.state.read())
+}
+
+/// The cluster's number comes last, where nodes that do not expect it ignore it.
+fn cursor(places: &[Place], cluster_number: Option<u64>) -> String {
+    let mut bytes = postcard::to_stdvec(places).unwrap_or_default();
+    bytes.extend(cluster_number.into_iter().flat_map(u64::to_le_bytes));
+    URL_SAFE_NO_PAD.encode(bytes)
+}
+
+/// The places of a cursor. None if it is of another cluster, as after a restore: its log indexes mean nothing here.
+fn places(
+    what: &str,
+    cursor: &str,
+    partitions: u16,
+    cluster_number: Option<u64>,
+) -> Result<Option<Vec<Place>>, Refusal> {
+    let bytes = URL_SAFE_NO_PAD.decode(cursor.trim()).unwrap_or_default();
+    let read = postcard::take_from_bytes::<Vec<Place>>(&bytes).ok();
+    let Some((places, rest)) = read.filter(|(places, _)| places.len() == usize::from(partitions)) else {
+        return Err(Refusal::new(Code::InvalidArgument, format!("{what}: not one of this stream")));
+    };
+    let named = rest.first_chunk().copied().map(u64::from_le_bytes);
+    Ok(named.zip(cluster_number).is_none_or(|(named, own)| named == own).then_some(places))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PLACES: [Place; 2] = [(300, 2), (7, u32::MAX)];
+
+    #[test]
+    fn a_cursor_counts_unless_it_is_known_to_be_of_another_cluster() {
+        let read = |named, own| places("cursor", &cursor(&PLACES, named), 2, own).unwrap();
+        assert_eq!(read(Some(1), Some(2)), None);
+        for (named, own) in [(Some(1), Some(1)), (None, Some(1)), (Some(1), None)] {
+            assert_eq!(read(named, own).unwrap(), PLACES);
+        }
+    }
+
+    #[test]
+    fn a_node_that_expects_places_alone_reads_a_cursor() {
+        let bytes = URL_SAFE_NO_PAD.decode(cursor(&PLACES, Some(1))).unwrap();
+        assert_eq!(postcard::from_bytes::<Vec<Place>>(&bytes).unwrap(), PLACES);
+    }
 }

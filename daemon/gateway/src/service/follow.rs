@@ -9,7 +9,7 @@ use bravo_model::Refusal;
 use bravo_model::workflow::WorkflowId;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::workflows::{events_here, group};
+use super::workflows::{events_after, group};
 use crate::app::App;
 use crate::auth::{Caller, KEY_EVERY};
 
@@ -60,7 +60,7 @@ impl Follow {
                 return None;
             }
             applied.borrow_and_update();
-            match events_here(&self.app, self.id, self.after).await.ok()? {
+            match events_after(&self.app, self.id, self.after).await.ok()? {
                 Some(read) => {
                     self.over = read.over;
                     self.ready = read.events.into();

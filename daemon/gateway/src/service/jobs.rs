@@ -8,7 +8,7 @@ use bravo_cluster::protocol::{JobRead, LeasesLeft, Why, WorkerSeen, queries};
 use bravo_cluster::{Repeat, homes};
 use bravo_common::ids::{GroupId, NodeId, partition_group};
 use bravo_model::run::Retry;
-use bravo_model::{Code, Command, JobId, JobState, Refusal, Reply};
+use bravo_model::{Code, Command, JobId, JobState, Refusal, Reply, webhook};
 use tokio::sync::OnceCell;
 
 use super::quotas::{self, Added};
@@ -119,9 +119,11 @@ pub(crate) async fn retry(
     };
     let (group, idempotency) = (group(app, id)?, call.idempotency("", digest(id, &command), ""));
     let found = read_group(app, call, group, queries::JobRecord { seq: id.seq }, Freshness::Linearizable).await?;
-    let charged = match found.map(|found| found.job.project).filter(|project| call.caller.sees(project)) {
-        Some(project) => {
-            let added = (&project, Added { jobs: 1, bytes: 0 });
+    let charged = match found.map(|found| found.job).filter(|job| call.caller.sees(&job.project)) {
+        // Quotas do not count webhook deliveries.
+        Some(job) if webhook::is_queue(&job.queue) => Charged::default(),
+        Some(job) => {
+            let added = (&job.project, Added { jobs: 1, bytes: 0 });
             quotas::take_unless_known(app, call, added, (group, idempotency.as_ref())).await?
         }
         // The first answer may be kept for longer than the job.

@@ -44,7 +44,7 @@ pub(crate) async fn lease(
 ) -> Result<proto::LeaseResponse, Refusal> {
     let acks = mem::take(&mut wanted.acks);
     if acks.is_empty() {
-        return Ok(proto::LeaseResponse { jobs: given(app, call, wanted, digest).await?, results: Vec::new() });
+        return Ok(proto::LeaseResponse { jobs: given(app, call, wanted, digest, true).await?, results: Vec::new() });
     }
     if let Some(again) = Again::of(app, call, digest) {
         // A key that stands for another call ends nothing.
@@ -59,10 +59,10 @@ pub(crate) async fn lease(
     };
     let (results, jobs) = if wanted.wait_ms == 0 {
         // What the acks make room for can be leased at once.
-        (ended.await, given(app, call, wanted, digest).await)
+        (ended.await, given(app, call, wanted, digest, false).await)
     } else {
         // Waiting begins meanwhile, and is woken by it.
-        tokio::join!(ended, given(app, call, wanted, digest))
+        tokio::join!(ended, given(app, call, wanted, digest, false))
     };
     Ok(proto::LeaseResponse { jobs: jobs.unwrap_or_default(), results })
 }
@@ -73,11 +73,12 @@ async fn given(
     call: &Call,
     wanted: LeaseCall,
     digest: [u8; 16],
+    may_fail: bool,
 ) -> Result<Vec<proto::LeasedJob>, Refusal> {
     let Some(again) = Again::of(app, call, digest) else { return Ok(taken(wait_for_jobs(app, call, wanted).await?)) };
     match again.first().await? {
         Some(first) => Ok(first),
-        None => again.keep(wait_for_jobs(app, call, wanted).await?).await,
+        None => again.keep(wait_for_jobs(app, call, wanted).await?, may_fail).await,
     }
 }
 

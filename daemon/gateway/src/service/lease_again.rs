@@ -51,7 +51,7 @@ impl<'a> Again<'a> {
 
     /// Keeps what the call was given, and answers with it, or with what another one under the key was given meanwhile.
     /// An answer without jobs is not kept, as it changed nothing.
-    pub(super) async fn keep(&self, leased: Undelivered) -> Result<Vec<proto::LeasedJob>, Refusal> {
+    pub(super) async fn keep(&self, leased: Undelivered, may_fail: bool) -> Result<Vec<proto::LeasedJob>, Refusal> {
         let leases = leased.leases();
         if leases.is_empty() {
             return Ok(Vec::new());
@@ -62,6 +62,8 @@ impl<'a> Again<'a> {
             Ok(Reply::LeasesKept(first)) if first == leases => Ok(taken(leased)),
             Ok(Reply::LeasesKept(first)) => self.read(first).await,
             Ok(other) => Err(wrong_reply(&other)),
+            // Nobody repeats a call that does not fail, so the jobs would wait for the end of their leases.
+            Err(refusal) if !may_fail && !refusal.code.changed_nothing() => Ok(taken(leased)),
             Err(refusal) => {
                 if !refusal.code.changed_nothing() {
                     // They may be kept: then they are for whoever repeats the call, else for others when the leases end.

@@ -1,4 +1,6 @@
-//! Lifecycle rules: put, look at, delete. The meta group keeps them, and its leader brings them to the partitions.
+//! Lifecycle rules: put, look at, delete. What is written is known to every partition when it is answered.
+//!
+//! Partitions keep no trace of a deletion. Rules that were still on their way to one come back until the next comparison.
 
 use std::sync::Arc;
 
@@ -19,10 +21,8 @@ pub(crate) async fn put(app: &Arc<App>, call: &Call, project: Name, rules: Vec<R
     call.caller.may_write(&project)?;
     call.names(&project);
     let command = Command::PutLifecycle { project: project.clone(), rules: rules.clone() };
-    match propose(app, call, command).await? {
-        Reply::Version(version) => Ok(Lifecycle { project, version, rules }),
-        other => Err(wrong_reply(&other)),
-    }
+    let version = change(app, call, &project, command).await?;
+    Ok(Lifecycle { project, version, rules })
 }
 
 /// A project's rules.
@@ -49,14 +49,19 @@ pub(crate) async fn delete(app: &Arc<App>, call: &Call, project: Name) -> Result
     if !call.caller.sees(&project) {
         return Err(no_rules(&project));
     }
-    match propose(app, call, Command::DeleteLifecycle(project)).await? {
-        Reply::Version(_) => Ok(()),
-        other => Err(wrong_reply(&other)),
-    }
+    change(app, call, &project, Command::DeleteLifecycle(project.clone())).await.map(drop)
 }
 
-async fn propose(app: &Arc<App>, call: &Call, command: Command) -> Result<Reply, Refusal> {
+/// Changes the rules in meta and then in the partitions, which delete artifacts by them. Gives the new version.
+async fn change(app: &Arc<App>, call: &Call, project: &Name, command: Command) -> Result<u64, Refusal> {
     let body = hash(&[&Envelope::plain(command.clone()).encode()]);
     let envelope = call.envelope(Some(call.remembered("", body)), command);
-    app.cluster.propose(META_GROUP, &envelope, Repeat::Safe, call.deadline).await
+    let reply = app.cluster.propose(META_GROUP, &envelope, Repeat::Safe, call.deadline).await?;
+    let Reply::Version(version) = reply else { return Err(wrong_reply(&reply)) };
+    // The present rules, since this may repeat a call whose own were replaced since.
+    let present = app.cluster.read(META_GROUP, queries::Lifecycle { project: project.clone() }, call.deadline).await;
+    let none = || Lifecycle { project: project.clone(), version, rules: Vec::new() };
+    let present = present.map_err(Refusal::after_a_write)?.pop().unwrap_or_else(none);
+    app.cluster.propose_to_all(Command::SetLifecycle(present), call.deadline).await.map_err(Refusal::after_a_write)?;
+    Ok(version)
 }

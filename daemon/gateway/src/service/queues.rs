@@ -225,8 +225,8 @@ pub(crate) async fn sweep(
         let mut done = 0;
         for round in 0_u32.. {
             // Each round is a write of its own under the key.
-            let idempotency = call.idempotency("", hash(&[name.as_str().as_bytes()]), &round.to_string());
-            let envelope = call.envelope(idempotency, command(name.clone()));
+            let idempotency = call.remembered_part("", hash(&[name.as_str().as_bytes()]), &round.to_string());
+            let envelope = call.envelope(Some(idempotency), command(name.clone()));
             match app.cluster.propose(partition_group(partition), &envelope, Repeat::Safe, call.deadline).await? {
                 Reply::Swept { done: now, more } => {
                     done += now;

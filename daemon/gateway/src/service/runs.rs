@@ -30,6 +30,9 @@ use crate::call::{Call, hash};
 use crate::rate::Charged;
 use crate::{canonical_json, depth};
 
+/// The length of a question's place in the list of open ones.
+const PLACE_BYTES: usize = 29;
+
 /// Makes children of a run, if its project may have them and their queues are known.
 pub(crate) async fn spawn(
     app: &Arc<App>,
@@ -118,12 +121,18 @@ pub(crate) async fn signal(
 ) -> Result<proto::JobStateResponse, Refusal> {
     depth::check_text("payload", [tell.payload.as_ref()])?;
     let asked = question(app, call, id, &tell.name, tell.wait).await?;
-    if let Some(asked) = &asked {
-        check_answer(app, call, id, asked, tell.payload.clone()).await?;
+    let key = call.remembered(&id.to_string(), hash(&[tell.name.as_bytes(), &canonical_json::digest(&tell.payload)]));
+    if let Some(asked) = &asked
+        && let Err(refusal) = check_answer(app, call, id, asked, tell.payload.clone()).await
+    {
+        // This may repeat the answer to an earlier question of the same name.
+        return match app.cluster.read(group(app, id)?, queries::Kept { key }, call.deadline).await? {
+            Some(Reply::State(state)) => Ok(state_of(id, state)),
+            _ => Err(refusal),
+        };
     }
     RunsAsked { operation: if asked.is_some() { "answer" } else { "signal" }, count: 1 }.emit();
-    let body = hash(&[tell.name.as_bytes(), &canonical_json::digest(&tell.payload)]);
-    let envelope = call.envelope(Some(call.remembered(&id.to_string(), body)), Command::Tell(tell));
+    let envelope = call.envelope(Some(key), Command::Tell(tell));
     match app.cluster.propose(group(app, id)?, &envelope, Repeat::Never, call.deadline).await? {
         Reply::State(state) => {
             if let Some(asked) = asked {
@@ -227,22 +236,41 @@ pub(crate) async fn questions(
     let after = URL_SAFE_NO_PAD.decode(&request.cursor);
     let after = after.map_err(|_| Refusal::new(Code::InvalidArgument, "cursor: not one of this list"))?;
     let reads = (0..app.cluster.partitions()).map(|partition| {
-        let query = queries::Questions { project: project.clone(), after: after.clone(), limit };
+        let query =
+            queries::Questions { project: project.clone(), after: place_in(partition, &after), limit: limit + 1 };
         async move { (partition, app.cluster.read(partition_group(partition), query, call.deadline).await) }
     });
     let mut found: Vec<(u16, OpenQuestion)> = Vec::new();
     for (partition, questions) in join_all(reads).await {
         found.extend(questions?.into_iter().map(|question| (partition, question)));
     }
-    // Places are in the same order in all partitions; two of them may have the same one only within one.
+    // Places are in the same order in all partitions. Equal ones stay in the order of their partitions.
     found.sort_by(|(_, a), (_, b)| a.place.cmp(&b.place));
     let has_more = found.len() > limit as usize;
     found.truncate(limit as usize);
-    let last = found.last().filter(|_| has_more).map(|(_, question)| URL_SAFE_NO_PAD.encode(&question.place));
+    let last = found
+        .last()
+        .filter(|_| has_more)
+        .map(|(partition, question)| URL_SAFE_NO_PAD.encode([&question.place, &partition.to_be_bytes()[..]].concat()));
     Ok(proto::ListQuestionsResponse {
         questions: found.iter().map(|(partition, question)| runs::question(*partition, question)).collect(),
         next_cursor: last.unwrap_or_default(),
     })
+}
+
+/// The place after which a partition's questions go on. A cursor has the place and the partition of the last one that was
+/// listed, or, from earlier versions, its place alone.
+fn place_in(partition: u16, cursor: &[u8]) -> Vec<u8> {
+    let Some((place, &[high, low])) = cursor.split_at_checked(PLACE_BYTES) else { return cursor.to_vec() };
+    let mut place = place.to_vec();
+    // A later partition may have a question at the same place, so it goes on after the place before.
+    if partition > u16::from_be_bytes([high, low])
+        && let Some(last) = place.iter().rposition(|byte| *byte > 0)
+    {
+        place[last] -= 1;
+        place[last + 1..].fill(u8::MAX);
+    }
+    place
 }
 
 /// The record of a job that the caller may know of.
@@ -251,4 +279,17 @@ pub(super) async fn record(app: &Arc<App>, call: &Call, id: JobId) -> Result<Job
     let found = read_group(app, call, group(app, id)?, query, Freshness::Linearizable).await?;
     let job = found.map(|found| found.job).filter(|job| call.caller.sees(&job.project));
     job.ok_or_else(|| no_job(id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_later_partitions_list_a_question_at_the_place_of_the_cursor() {
+        let place = |end: &[u8]| [&[7; PLACE_BYTES - 2], end].concat();
+        let after = [2, 3, 4].map(|partition| place_in(partition, &place(&[1, 0, 0, 3])));
+        assert_eq!(after, [place(&[1, 0]), place(&[1, 0]), place(&[0, 255])]);
+        assert_eq!(place_in(4, &place(&[1, 0])), place(&[1, 0]));
+    }
 }

@@ -11,12 +11,13 @@ use bravo_common::ids::partition_group;
 use bravo_model::schedule::{Cause, Run, Started};
 use bravo_model::workflow::WorkflowId;
 use bravo_model::{Code, Command, JobId, Name, Read, Refusal, Reply, Time, limits, view};
+use futures_util::future::try_join_all;
 
 use super::reads::{own_replica, page_limit};
 use super::schedules::{self, home, no_schedule};
 use super::wrong_reply;
 use crate::app::App;
-use crate::call::Call;
+use crate::call::{Call, hash};
 
 /// A page of the history, with how each run stands.
 pub(crate) async fn list(
@@ -62,7 +63,9 @@ pub(crate) async fn backfill(
     let schedule = schedules::read(app, call, name, Freshness::Linearizable).await?;
     let partition = home(app, name);
     let group = partition_group(partition);
-    let to = to.map_or(u64::MAX, |to| to.0).min(app.cluster.now(group));
+    let to = to.map_or(u64::MAX, |to| to.0);
+    let digest = hash(&[name.as_str().as_bytes(), &from.0.to_le_bytes(), &to.to_le_bytes()]);
+    let to = to.min(app.cluster.now(group));
     if from.0 > to {
         return invalid("from: it must be in the past, and not after to".into());
     }
@@ -81,17 +84,30 @@ pub(crate) async fn backfill(
         let runs = view::schedule_runs(&*replica.state.read(), name, u64::MAX, usize::MAX);
         runs.into_iter().filter(|(_, run)| run.cause != Cause::Manual).map(|(_, run)| (run.tick, run)).collect()
     };
+    let propose = |part: String, command| async move {
+        let envelope = call.envelope(call.idempotency("", digest, &part), command);
+        app.cluster.propose(group, &envelope, Repeat::Safe, call.deadline).await
+    };
+    // A repetition must leave these ticks out too, though the history may have lost them by then.
+    let mut first_answers = BTreeMap::new();
+    if call.key.is_some() {
+        propose(String::new(), Command::Reserve).await?;
+        let known: Vec<Time> = ticks.iter().copied().filter(|tick| remembered.contains_key(tick)).collect();
+        let reserved =
+            try_join_all(known.clone().into_iter().map(|tick| propose(tick.to_string(), Command::Reserve))).await?;
+        first_answers.extend(known.into_iter().zip(reserved));
+    }
     let mut answer = BackfillAnswer::default();
     for tick in ticks {
-        if let Some(started) = remembered.get(&tick) {
-            answer.existing.push(shown(partition, started));
-            continue;
-        }
-        let envelope = call.envelope(None, Command::RunSchedule { name: name.clone(), tick: Some(tick) });
-        match app.cluster.propose(group, &envelope, Repeat::Safe, call.deadline).await {
+        let reply = match (first_answers.remove(&tick), remembered.get(&tick)) {
+            (Some(first @ Reply::ScheduleRun { .. }), _) => Ok(first),
+            (_, Some(&started)) => Ok(Reply::ScheduleRun { started, duplicate: true }),
+            (_, None) => propose(tick.to_string(), Command::RunSchedule { name: name.clone(), tick: Some(tick) }).await,
+        };
+        match reply {
             Ok(Reply::ScheduleRun { started, duplicate: false }) => answer.started.push(shown(partition, &started)),
             Ok(Reply::ScheduleRun { started, duplicate: true }) => answer.existing.push(shown(partition, &started)),
-            // The schedule has yet to come to it.
+            // The schedule has yet to come to it, or it was reserved as above.
             Ok(Reply::Done) => {}
             Ok(other) => return Err(wrong_reply(&other)),
             Err(refusal) if answer.started.is_empty() => return Err(refusal),

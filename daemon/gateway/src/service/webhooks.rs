@@ -31,21 +31,23 @@ pub(crate) async fn put(
     check_url(&request.url, app.allow_private)?;
     let made_up: [u8; SECRET_BYTES] = rand::random();
     let put = convert::put(request, Bytes::copy_from_slice(&made_up))?;
-    let (project, name) = (put.project.clone(), put.name.clone());
+    let (project, name, proposed_secret) = (put.project.clone(), put.name.clone(), put.secret.clone());
     call.caller.may_write(&project)?;
     call.names(format_args!("{project}/{name}"));
     // The digest is of what was asked: what is made up here is another each time.
     let idempotency = Some(call.remembered(project.as_str(), digest));
     let envelope = call.envelope(idempotency, Command::PutWebhook(Box::new(put)));
-    let created = match app.cluster.propose(META_GROUP, &envelope, Repeat::Safe, call.deadline).await? {
-        Reply::WebhookPut { created, .. } => created,
+    let (version, created) = match app.cluster.propose(META_GROUP, &envelope, Repeat::Safe, call.deadline).await? {
+        Reply::WebhookPut { version, created } => (version, created),
         other => return Err(wrong_reply(&other)),
     };
     let there = found(app, call, &project, &name, Freshness::Linearizable).await?;
-    // It is there, and meta's leader tells those partitions that were not to be had just now.
+    // A partition that does not know the webhook keeps no events for it.
     let push = Command::SetWebhook(Box::new(there.subscription()));
-    let _ = app.cluster.propose_to_all(push, call.deadline).await;
-    let secret = if created { convert::shown(&there.secret) } else { String::new() };
+    app.cluster.propose_to_all(push, call.deadline).await.map_err(Refusal::after_a_write)?;
+    // A later version may have another caller's secret, which a repetition of this call must not reveal.
+    let is_own_secret = there.version == version || there.secret == proposed_secret;
+    let secret = if created && is_own_secret { convert::shown(&there.secret) } else { String::new() };
     let webhook = proto::Webhook { secret, ..convert::webhook(there) };
     Ok(proto::PutWebhookResponse { webhook: Some(webhook), created })
 }

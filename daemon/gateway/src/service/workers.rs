@@ -14,19 +14,18 @@ pub(crate) async fn list(app: &Arc<App>) -> Vec<(NodeId, WorkerSeen)> {
     overview::workers(&app.cluster).await
 }
 
-/// Whether any worker that serves the queue may have jobs of the project that require this; none: nobody serves it.
+/// Whether any worker that serves the queue for this project has the required labels; none: there is no such worker.
 pub(crate) fn anyone_fits(
     all: &[(NodeId, WorkerSeen)],
     queue: &str,
     project: &str,
     requirements: &BTreeMap<String, String>,
 ) -> Option<bool> {
-    let mut serve =
-        all.iter().filter(|(_, worker)| worker.queues.iter().any(|served| served.as_str() == queue)).peekable();
-    serve.peek()?;
-    let fits = |worker: &WorkerSeen| {
+    let serves = |worker: &&WorkerSeen| {
         worker.project.as_ref().is_none_or(|own| own.as_str() == project)
-            && requirements.iter().all(|(label, value)| worker.labels.get(label) == Some(value))
+            && worker.queues.iter().any(|served| served.as_str() == queue)
     };
-    Some(serve.any(|(_, worker)| fits(worker)))
+    let mut serving = all.iter().map(|(_, worker)| worker).filter(serves).peekable();
+    serving.peek()?;
+    Some(serving.any(|worker| requirements.iter().all(|(label, value)| worker.labels.get(label) == Some(value))))
 }

@@ -7,6 +7,7 @@ mod why;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bravo_api::convert::reads::Freshness;
 use bravo_api::convert::workflows as convert;
@@ -221,9 +222,20 @@ pub(crate) async fn add_tasks(
 }
 
 /// Events of a workflow after a number, as this node's replica has them; none: there is no such workflow here.
-pub(crate) async fn events_here(app: &App, id: WorkflowId, after: u32) -> Result<Option<Events>, Refusal> {
-    let found = app.cluster.read_stale(group(app, id)?, queries::WorkflowEvents { seq: id.seq, after }).await?;
-    Ok(found.map(|found| Events::of(id, found)))
+/// Only the leader can say that they are the last, since the replica may not have heard of a retry yet.
+pub(crate) async fn events_after(app: &App, id: WorkflowId, after: u32) -> Result<Option<Events>, Refusal> {
+    const PATIENCE: Duration = Duration::from_secs(2);
+    let (group, query) = (group(app, id)?, || queries::WorkflowEvents { seq: id.seq, after });
+    let Some(mut found) = app.cluster.read_stale(group, query()).await? else { return Ok(None) };
+    if found.over {
+        match app.cluster.read(group, query(), Instant::now() + PATIENCE).await {
+            Ok(Some(newer)) => found = newer,
+            // It was removed since, so nothing follows.
+            Ok(None) => {}
+            Err(_) => found.over = false,
+        }
+    }
+    Ok(Some(Events::of(id, found)))
 }
 
 /// For a caller who is bound to a project, another one's workflow is not there.

@@ -128,7 +128,14 @@ impl Backups {
             let partitions = || (0..self.cluster.partitions()).map(partition_group);
             for step in [Step::Check, Step::Begin] {
                 for group in std::iter::once(META_GROUP).chain(partitions()) {
-                    self.step(group, backup, step.clone()).await?;
+                    let has_begun = group != META_GROUP && (matches!(step, Step::Begin) || self.cluster.is_restoring());
+                    self.step(group, backup, step.clone()).await.map_err(|mut refusal| {
+                        if has_begun && refusal.code == Code::Conflict {
+                            refusal.detail +=
+                                "; they came as the restore began: stop producers, and start from empty data folders";
+                        }
+                        refusal
+                    })?;
                 }
             }
             tracing::info!("restoring a backup: until it is done, the cluster does nothing else");

@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::ring::Ring;
+use super::ring::{Ring, bytes_of};
 
-/// Bytes of a stream that are kept at a node that has no room for more of them.
+/// Bytes of a stream that are kept at a node that has no room for more of them, beside the part heard last.
 const BYTES_MIN: usize = 32 << 10;
 /// Bytes of events that a watcher takes at a time.
 const PART_BYTES: usize = 64 << 10;
@@ -58,9 +58,13 @@ impl Line {
     pub(super) fn hear(&self, part: StreamPart) {
         let (ring, end) = &mut *self.inner.lock();
         let before = ring.bytes();
+        let part_bytes: usize = part.items.iter().map(|(_, event)| bytes_of(event)).sum();
         for (at, event) in part.items {
-            let is_full = self.room.taken.load(Ordering::Relaxed) > self.room.bytes_max;
-            ring.push(at, event, if is_full { BYTES_MIN } else { limits::STREAM_BYTES });
+            ring.push(at, event, limits::STREAM_BYTES);
+        }
+        // No watcher has seen this part yet. It stays until the next one, which is empty if the stream is quiet.
+        if part.ended.is_none() && self.room.taken.load(Ordering::Relaxed) > self.room.bytes_max {
+            ring.trim(BYTES_MIN + part_bytes);
         }
         // Wraps around where it has become less.
         self.room.taken.fetch_add(ring.bytes().wrapping_sub(before), Ordering::Relaxed);
@@ -170,6 +174,9 @@ mod tests {
         let items: Vec<(u64, &str)> = (1..=100).map(|at| (at, text.as_str())).collect();
         line.hear(part(&items, None));
         line.hear(part(&items.iter().map(|(at, text)| (at + 100, *text)).collect::<Vec<_>>(), None));
+        let first = Watcher::new(line.clone(), 100).next().await;
+        assert!(matches!(first, Heard::Item((101, Some(_)))), "a watcher that keeps up misses nothing");
+        line.hear(part(&[], None));
         line.end(End::Gone);
         let room = line.room.clone();
         assert!(room.taken.load(Ordering::Relaxed) <= BYTES_MIN);

@@ -3,7 +3,7 @@
 //! Positions follow the state's clock, so that those of a later leader are larger. What earlier leaders kept is lost; who has
 //! read some of it is told so, and so is who begins to read the stream of a run that worked under one of them.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use bravo_cluster::protocol::{Emitted, StreamItem};
@@ -16,6 +16,10 @@ use super::ring::Ring;
 
 /// What a stream costs beside its events.
 const STREAM_BYTES: usize = 512;
+/// What a step's name costs beside its text.
+const STEP_BYTES: usize = 128;
+/// Bytes of step names that a stream remembers. Further steps are known only while their events are kept.
+const STEPS_BYTES_MAX: usize = 256 << 10;
 /// Calls of a worker that are known again.
 const CALLS_KNOWN: usize = 16;
 /// The clocks of two leaders, one after the other, differ by less.
@@ -35,8 +39,10 @@ pub(super) struct Times {
     pub(super) now: Time,
     /// Since when this node leads the run's partition.
     pub(super) leads_since: Time,
-    /// Since when the run's present attempt is under way; none: it has not begun.
+    /// The run emitted nothing before this time; none: it has not begun.
     pub(super) began: Option<Time>,
+    /// Since when its stream may have been forgotten, because the run is over for long.
+    pub(super) expired_at: Option<Time>,
 }
 
 /// The streams of one node.
@@ -61,11 +67,14 @@ struct Stream {
     leads_since: Time,
     /// Positions up to this one may be those of streams that are lost.
     base: u64,
-    /// Nothing that the run's attempt told is lost with them.
+    /// Nothing that the run told is lost with them.
     is_whole: bool,
     turn: u64,
     /// The run's newest lease that is known here.
     token: u64,
+    /// Steps that emitted something. Watchers still have their events when the ring has dropped them.
+    steps: BTreeSet<Arc<str>>,
+    steps_bytes: usize,
     /// Steps that told something under earlier leases, and nothing since.
     earlier: BTreeMap<Arc<str>, Earlier>,
     calls: VecDeque<[u8; 16]>,
@@ -98,10 +107,10 @@ impl Kept {
         if stream.calls.len() > CALLS_KNOWN {
             stream.calls.pop_front();
         }
-        let before = stream.ring.bytes();
+        let before = stream.bytes();
         stream.take(times.now, token, events);
         stream.grew.send_replace(());
-        let after = stream.ring.bytes();
+        let after = stream.bytes();
         inner.bytes = inner.bytes + after - before;
         inner.touch(id);
         inner.make_room(self.bytes_max);
@@ -119,7 +128,7 @@ impl Kept {
     pub(super) fn done(&self, id: StreamId, times: Times, steps: Vec<(Arc<str>, u64)>) {
         let inner = &mut *self.inner.lock();
         let stream = inner.open(id, times);
-        let before = stream.ring.bytes();
+        let before = stream.bytes();
         for (step, token) in steps {
             match stream.earlier.get_mut(&step) {
                 Some(earlier) if earlier.token < token => {
@@ -131,7 +140,7 @@ impl Kept {
                 None => (),
             }
         }
-        let after = stream.ring.bytes();
+        let after = stream.bytes();
         inner.bytes = inner.bytes + after - before;
     }
 
@@ -197,14 +206,15 @@ impl Inner {
     fn remove(&mut self, id: StreamId) -> Option<Stream> {
         let stream = self.streams.remove(&id)?;
         self.order.remove(&stream.turn);
-        self.bytes -= STREAM_BYTES + stream.ring.bytes();
+        self.bytes -= STREAM_BYTES + stream.bytes();
         Some(stream)
     }
 }
 
 impl Stream {
     fn new(times: Times, forgotten: u64, turn: u64) -> Self {
-        let Times { leads_since, began, .. } = times;
+        let Times { leads_since, began, expired_at, .. } = times;
+        let forgotten = forgotten.max(expired_at.map_or(0, position));
         let base = position(leads_since + CLOCKS_MS).max(forgotten);
         let is_whole = began.is_none_or(|began| began >= leads_since && position(began) > forgotten);
         Self {
@@ -214,10 +224,16 @@ impl Stream {
             is_whole,
             turn,
             token: 0,
+            steps: BTreeSet::new(),
+            steps_bytes: 0,
             earlier: BTreeMap::new(),
             calls: VecDeque::new(),
             grew: watch::channel(()).0,
         }
+    }
+
+    fn bytes(&self) -> usize {
+        self.ring.bytes() + self.steps_bytes
     }
 
     fn know_lease(&mut self, token: u64) {
@@ -226,13 +242,20 @@ impl Stream {
         }
         let last = |step: &Arc<str>| self.earlier.get(step).map_or(self.token, |earlier| earlier.token);
         // A retry may have made the journal forget what was done.
-        let steps = self.ring.steps().map(|step| (step.clone(), Earlier { token: last(step), is_done: false }));
+        let steps = self
+            .ring
+            .steps()
+            .chain(&self.steps)
+            .map(|step| (step.clone(), Earlier { token: last(step), is_done: false }));
         (self.earlier, self.token) = (steps.collect(), token);
     }
 
     fn take(&mut self, now: Time, token: u64, events: Vec<Emitted>) {
         self.know_lease(token);
         for event in events {
+            if self.steps_bytes < STEPS_BYTES_MAX && self.steps.insert(event.step.clone()) {
+                self.steps_bytes += STEP_BYTES + event.step.len();
+            }
             // A worker that took over need not know that the one before told something.
             if self.earlier.remove(&event.step).is_some() && event.data.is_some() {
                 self.push(now, Emitted { step: event.step.clone(), data: None });
@@ -256,7 +279,7 @@ mod tests {
     use super::super::testing::{says, texts};
     use super::*;
 
-    const NEW: Times = Times { now: 20_000, leads_since: 10_000, began: Some(15_000) };
+    const NEW: Times = Times { now: 20_000, leads_since: 10_000, began: Some(15_000), expired_at: None };
 
     fn all(kept: &Kept, id: StreamId, times: Times) -> Vec<String> {
         texts(&kept.after(id, times, 0).0)
@@ -287,7 +310,7 @@ mod tests {
         old.add((1, 1), NEW, [1; 16], 7, vec![says("s", "1")]);
         let last = old.after((1, 1), NEW, 0).0[0].0;
         // Its clock is a little behind.
-        let next = Times { now: 19_990, leads_since: 19_980, began: Some(15_000) };
+        let next = Times { now: 19_990, leads_since: 19_980, ..NEW };
         new.add((1, 1), next, [2; 16], 7, vec![says("s", "2")]);
         assert_eq!(texts(&new.after((1, 1), next, last).0), ["missed", "s 2"]);
         assert_eq!(all(&new, (1, 1), next), ["missed", "s 2"]);
@@ -300,7 +323,7 @@ mod tests {
 
     #[test]
     fn the_stream_that_was_silent_for_longest_makes_room() {
-        let kept = Kept::new(3 * (STREAM_BYTES + 1_100));
+        let kept = Kept::new(3 * (STREAM_BYTES + STEP_BYTES + 1_100));
         let large = "x".repeat(1_000);
         for (call, seq) in [(1, 1), (2, 2), (3, 3), (4, 1), (5, 4)] {
             let times = Times { now: NEW.now + u64::from(call), ..NEW };
@@ -315,5 +338,28 @@ mod tests {
         assert!(all(&kept, (1, 5), later).is_empty(), "nothing of a run that began since is lost");
         kept.forget(&kept.ids());
         assert_eq!(kept.inner.lock().bytes, 0);
+    }
+
+    #[test]
+    fn a_repeated_step_is_reset_when_its_events_are_not_kept_any_more() {
+        let kept = Kept::new(8 << 20);
+        let large = says("large", &"x".repeat(limits::STREAM_BYTES));
+        kept.add((1, 1), NEW, [1; 16], 7, vec![says("s", "1"), large]);
+        kept.add((1, 1), NEW, [2; 16], 8, vec![says("s", "2")]);
+        assert_eq!(all(&kept, (1, 1), NEW), ["missed", "s reset", "s 2"]);
+    }
+
+    #[test]
+    fn a_stream_that_expired_is_missed_once() {
+        let kept = Kept::new(1 << 20);
+        kept.add((1, 1), NEW, [1; 16], 7, vec![says("s", "1"), says("s", "2")]);
+        let first = kept.after((1, 1), NEW, 0).0[0].0;
+        kept.forget(&[(1, 1)]);
+        let late = Times { now: 400_000, expired_at: Some(330_000), ..NEW };
+        assert_eq!(all(&kept, (1, 1), late), ["missed"]);
+        let resumed = kept.after((1, 1), late, first).0;
+        assert_eq!(texts(&resumed), ["missed"]);
+        assert!(kept.after((1, 1), late, resumed[0].0).0.is_empty());
+        assert!(all(&kept, (1, 2), Times { began: None, ..late }).is_empty(), "it never ran");
     }
 }

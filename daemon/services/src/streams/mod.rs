@@ -26,13 +26,14 @@ use bravo_cluster::{CallError, Cluster, Repeat};
 use bravo_common::ids::{group_partition, partition_group};
 use bravo_common::telemetry::events::RequestShed;
 use bravo_model::run::What;
-use bravo_model::{Code, Job, JobId, JobState, Refusal, view};
+use bravo_model::{Code, Job, JobId, JobState, Refusal, Time, view};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 pub use heard::{End, Heard, Watcher};
 
+use crate::waits::Waits;
 use heard::{Line, Room};
 use kept::{Kept, StreamId, Times};
 
@@ -200,7 +201,7 @@ impl Streams {
                 let Ok(here) = self.cluster.led_group(*group) else { return true };
                 let now = here.replica.clock.now();
                 let job = view::job(&*here.replica.state.read(), *seq);
-                job.is_none_or(|job| job.finished_at.is_some_and(|end| end.saturating_add(KEPT_MS) <= now))
+                job.is_none_or(|job| expired_at(&job, now).is_some())
             };
             for ids in self.kept.ids().chunks(1_000) {
                 self.kept.forget(&ids.iter().copied().filter(is_done).collect::<Vec<_>>());
@@ -228,22 +229,20 @@ fn no_run(here: &Group, seq: u64) -> Refusal {
 }
 
 fn times(here: &Group, job: &Job) -> Times {
-    let replica = &here.replica;
-    Times { now: replica.clock.now(), leads_since: replica.leads_since(), began: job.started_at }
+    let (now, leads_since) = (here.replica.clock.now(), here.replica.leads_since());
+    Times { now, leads_since, began: began(job), expired_at: expired_at(job, now) }
 }
 
-/// A call that waits.
-struct Waits<'a>(&'a AtomicUsize);
-
-impl<'a> Waits<'a> {
-    fn new(waiting: &'a AtomicUsize) -> Self {
-        waiting.fetch_add(1, Ordering::Relaxed);
-        Self(waiting)
-    }
+/// A time before which the run emitted nothing; none if it was never leased.
+fn began(job: &Job) -> Option<Time> {
+    // Each lease overwrites `started_at`, and parks do not count in `attempt`, so only the token shows the first lease.
+    // Tokens begin higher in a restored cluster, where every lease is taken for a later one.
+    let first_token = if job.workflow.is_some() { (job.seq << 10) + 1 } else { 1 };
+    let first_lease = job.started_at.filter(|_| job.lease_token == first_token);
+    (job.lease_token > 0).then(|| first_lease.unwrap_or(job.enqueued_at))
 }
 
-impl Drop for Waits<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
+/// Since when the stream of a run that is over need not be kept; none while it must be.
+fn expired_at(job: &Job, now: Time) -> Option<Time> {
+    job.finished_at.map(|end| end.saturating_add(KEPT_MS)).filter(|at| *at <= now)
 }

@@ -55,6 +55,11 @@ impl Ring {
         self.last = at;
         self.bytes += bytes_of(&event);
         self.items.push_back((at, event));
+        self.trim(bytes_max);
+    }
+
+    /// Drops the oldest events, but for one, until there are no more than `bytes_max`.
+    pub(super) fn trim(&mut self, bytes_max: usize) {
         while self.bytes > bytes_max && self.items.len() > 1 {
             let Some((gone, event)) = self.items.pop_front() else { break };
             self.lost = gone;
@@ -81,7 +86,8 @@ impl Ring {
     }
 }
 
-fn bytes_of(event: &Option<Emitted>) -> usize {
+/// What an event takes in a ring.
+pub(super) fn bytes_of(event: &Option<Emitted>) -> usize {
     let texts = event.as_ref().map_or(0, |event| event.step.len() + event.data.as_ref().map_or(0, Bytes::len));
     texts + EVENT_BYTES
 }

@@ -46,6 +46,10 @@ use post::{Failed, Poster};
 const POST_MAX: Duration = Duration::from_secs(15);
 /// Longest time to read a webhook, and to end a lease.
 const CALL_MAX: Duration = Duration::from_secs(5);
+/// A replica that may be older than this lags.
+const STALENESS_MS_MAX: u64 = 2_000;
+/// Longest time to ask the leader in its place.
+const CONFIRM_MAX: Duration = Duration::from_millis(300);
 /// Shortest and longest time that a receiver may put a delivery off.
 const PUT_OFF_MS: (u64, u64) = (1_000, 86_400_000);
 /// Part of a pause that may be added to it, so that deliveries that failed together do not come back together.
@@ -149,15 +153,20 @@ impl One {
         verdict
     }
 
-    /// The webhook as it is now; this node's replica will do if it is no older than the event.
+    /// The webhook as it is now. This node's replica will do if it is no older than the event and gives no delivery up; one
+    /// that lags only while the leader cannot be asked.
     async fn webhook(&self, notice: &Notice) -> Result<Option<Webhook>, Refusal> {
         let query = queries::Webhook { project: self.job.project.clone(), name: notice.webhook.clone() };
-        let found = self.cluster.read_stale(META_GROUP, query.clone()).await?.into_iter().next();
-        if let Some(webhook) = found.filter(|found| found.version >= notice.version) {
-            return Ok(Some(webhook));
+        let here = self.cluster.read_stale(META_GROUP, query.clone()).await?.pop();
+        let here = here.filter(|found| found.version >= notice.version && !found.disabled);
+        if here.is_some() && self.cluster.staleness_ms(META_GROUP) <= STALENESS_MS_MAX {
+            return Ok(here);
         }
-        let found = self.cluster.read(META_GROUP, query, Instant::now() + CALL_MAX).await?;
-        Ok(found.into_iter().next())
+        let patience = if here.is_some() { CONFIRM_MAX } else { CALL_MAX };
+        match self.cluster.read(META_GROUP, query, Instant::now() + patience).await {
+            Ok(mut found) => Ok(found.pop()),
+            Err(refusal) => here.map(Some).ok_or(refusal),
+        }
     }
 
     async fn post(&self, webhook: &Webhook, body: Bytes) -> Verdict {

@@ -214,3 +214,12 @@ async fn a_lease_of_another_project_is_not_ended() {
     let acked = post("/api/v1/jobs/ack", json!({"acks": [item]}).to_string()).await.ok();
     assert_eq!(acked["results"][0]["ok"], true);
 }
+
+#[tokio::test]
+async fn a_worker_of_another_project_is_no_worker_for_a_job_that_waits() {
+    let (own, other) = (key(Some("why-own"), &["enqueue"]).await, key(Some("why-other"), &["work"]).await);
+    let made = ask(&own, Method::POST, "/api/v1/jobs", r#"{"queue": "why-foreign", "payload": 1}"#).await.ok();
+    ask(&other, Method::POST, "/api/v1/queues/why-foreign/lease", r#"{"worker_id": "why-foreign"}"#).await.ok();
+    let path = format!("/api/v1/jobs/{}/why", made["jobs"][0]["id"].as_str().unwrap());
+    assert_eq!(ask(&own, Method::GET, &path, "").await.ok()["reason"], "no_workers");
+}

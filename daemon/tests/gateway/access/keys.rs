@@ -225,6 +225,12 @@ async fn the_audit_log_says_who_did_what_and_who_was_turned_away() {
         assert_eq!(grpc_status("/bravo.v1.Jobs/Enqueue", &reader).await.as_deref(), Some("7"));
     };
     assert_eq!(told_of_denied(&reader, denied).await, ["job.enqueue", "permission_denied"]);
+    let reader = key(None, &["read"]).await;
+    let denied = async || {
+        let call = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "any"}});
+        assert_eq!(ask(&reader, Method::POST, "/mcp", call.to_string()).await.ok()["result"]["isError"], true);
+    };
+    assert_eq!(told_of_denied(&reader, denied).await, ["mcp.call", "permission_denied"]);
 }
 
 #[tokio::test]

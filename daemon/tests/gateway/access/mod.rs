@@ -5,6 +5,7 @@ mod foreign;
 mod keys;
 mod matrix;
 mod quotas;
+mod revoked;
 
 use http::{Method, StatusCode};
 use serde_json::json;

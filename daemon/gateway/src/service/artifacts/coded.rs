@@ -150,7 +150,7 @@ fn coder(turn: Turn, mut source: Source) -> io::Result<Box<dyn Read>> {
         Turn::Pack(Coding::Brotli) => Box::new(brotli::CompressorReader::new(source, PART_BYTES, 4, 22)),
         Turn::Pack(Coding::Zstd) => Box::new(zstd::stream::read::Encoder::with_buffer(source, 3)?),
         Turn::Unpack(Coding::Gzip) => Box::new(flate2::bufread::MultiGzDecoder::new(source)),
-        Turn::Unpack(Coding::Brotli) => Box::new(brotli::Decompressor::new(source, PART_BYTES)),
+        Turn::Unpack(Coding::Brotli) => Box::new(WholeBrotli(brotli::Decompressor::new(source, PART_BYTES))),
         Turn::Unpack(Coding::Zstd) => {
             let mut decoder = zstd::stream::read::Decoder::with_buffer(source)?;
             decoder.window_log_max(ZSTD_WINDOW_LOG)?;
@@ -175,6 +175,23 @@ fn refusal(turn: Turn, error: &io::Error) -> Refusal {
 fn too_large() -> Refusal {
     let detail = format!("unpacked, the artifact has more than {} bytes", limits::ARTIFACT_BYTES_MAX);
     Refusal::new(Code::PayloadTooLarge, detail)
+}
+
+/// Unpacks a brotli stream and fails if bytes follow it, which the decoder alone would drop.
+struct WholeBrotli(brotli::Decompressor<Source>);
+
+impl Read for WholeBrotli {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(out)?;
+        if count > 0 || out.is_empty() {
+            return Ok(count);
+        }
+        // The decoder reports bytes left in its own buffer only when it is read again after its end.
+        if self.0.read(out).is_err() || !self.0.get_mut().fill_buf()?.is_empty() {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "bytes follow the end of its stream"));
+        }
+        Ok(0)
+    }
 }
 
 /// The artifact's bytes for a thread that may wait for them.
@@ -278,5 +295,20 @@ mod tests {
     fn names_are_those_of_the_registry() {
         assert_eq!(["GZIP", "x-gzip", "br", "zstd"].map(|name| Coding::named(name).is_some()), [true; 4]);
         assert_eq!(["", "deflate", "gzip, br"].map(Coding::named), [None; 3]);
+    }
+
+    #[test]
+    fn bytes_after_the_end_of_a_stream_are_refused() {
+        let ended = |parts: &[&[u8]]| {
+            parts.iter().map(|part| Bytes::copy_from_slice(part)).chain([Bytes::new()]).map(Ok).collect()
+        };
+        for coding in Coding::ALL {
+            let packed = whole(through(Turn::Pack(coding), ended(&[b"some text"])));
+            let joined = [&packed[..], b"and more"].concat();
+            for parts in [ended(&[&joined]), ended(&[&packed, b"and more"])] {
+                let last = through(Turn::Unpack(coding), parts).pop().unwrap();
+                assert_eq!(last.map_err(|refusal| refusal.code), Err(Code::UnsupportedMediaType), "{coding:?}");
+            }
+        }
     }
 }

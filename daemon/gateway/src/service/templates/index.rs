@@ -95,8 +95,12 @@ impl Index {
         limit: usize,
     ) -> (Vec<&Template>, Option<Position>) {
         let rank = |score: u32, name: &str| (std::cmp::Reverse(score), name.to_owned());
-        let after = after.map(|after| rank(after.score, &after.name));
         let mut found = self.scores(words);
+        // All scores shift when any template comes or goes, so the cursor's own counts only if its template has gone.
+        let after = after.map(|after| {
+            let present = found.iter().find(|(_, number)| self.templates[*number].name.as_str() == after.name);
+            rank(present.map_or(after.score, |(score, _)| *score), &after.name)
+        });
         found.retain(|(score, number)| {
             after.as_ref().is_none_or(|after| rank(*score, self.templates[*number].name.as_str()) > *after)
         });
@@ -228,6 +232,13 @@ mod tests {
         assert_eq!(names(&shop(), "?!"), [""; 0]);
         assert_eq!(names(&shop(), "zebra"), [""; 0]);
         assert_eq!(names(&Index::default(), "a"), [""; 0]);
+    }
+
+    #[test]
+    fn a_template_that_is_added_between_two_pages_hides_no_other() {
+        let all = [("a", "shop"), ("b", "shop"), ("c", "chat")];
+        let (after, later) = (index(&all[..2]).page("shop", None, 1).1, index(&all));
+        assert_eq!(later.page("shop", after.as_ref(), 1).0[0].name.as_str(), "b");
     }
 
     #[test]

@@ -14,8 +14,8 @@ use bravo_cluster::Repeat;
 use bravo_common::ids::partition_group;
 use bravo_model::command::Idempotency;
 use bravo_model::reply::Enqueued;
-use bravo_model::{Command, Envelope, Refusal, Reply};
-use futures_util::future::{join_all, try_join_all};
+use bravo_model::{Code, Command, Envelope, Refusal, Reply};
+use futures_util::future::join_all;
 use tokio::sync::oneshot;
 
 use super::configured_anew;
@@ -26,6 +26,8 @@ use crate::service::wrong_reply;
 
 /// How long is tried to withdraw portions, whatever the call's own time.
 const WITHDRAWN_WITHIN: Duration = Duration::from_secs(10);
+/// Pause before a withdrawal is sent again that was shed.
+const SHED_PAUSE: Duration = Duration::from_millis(50);
 /// How long a key is refused whose portions were withdrawn: longer than a repetition that met them is under way.
 pub(crate) const REFUSED_MS: u64 = 600_000;
 
@@ -74,13 +76,14 @@ pub(super) async fn enqueue(
     };
     // A caller that goes away does not stop it half way.
     let (sender, withdrawn) = oneshot::channel();
-    let withdrawing = withdraw(partitions, first, key, send);
+    // Under a key of this call alone nothing comes in meanwhile, so no partition waits for another.
+    let withdrawing = withdraw(partitions, first.filter(|_| !is_own), key, deadline, send);
     app.cluster.tasks.spawn_request(async move { sender.send(withdrawing.await) });
     match withdrawn.await {
         Ok(Ok(true)) => Outcome::None(refusal),
         Ok(Ok(false)) => Outcome::Unknown(None),
         Ok(Err(refusal)) => Outcome::Unknown(Some(refusal)),
-        Err(_) => Outcome::Unknown(refusal),
+        Err(_) => Outcome::Unknown(refusal.map(Refusal::after_a_write)),
     }
 }
 
@@ -128,18 +131,30 @@ async fn withdraw<F: Future<Output = Result<Reply, Refusal>>>(
     partitions: Vec<u16>,
     first: Option<u16>,
     key: Idempotency,
+    deadline: Instant,
     send: impl Fn(u16, Envelope) -> F,
 ) -> Result<bool, Refusal> {
     let idempotency = Idempotency { kept_ms: key.kept_ms.min(REFUSED_MS), ..key };
-    let withdrawal = |undo: bool| Envelope::plain(Command::Withdraw { idempotency, undo });
+    let send = &send;
+    let withdrawal = |partition: u16, undo: bool| async move {
+        loop {
+            match send(partition, Envelope::plain(Command::Withdraw { idempotency, undo })).await {
+                // A partition that shed its portion is likely to shed this too.
+                Err(refusal) if refusal.code == Code::Shed && Instant::now() < deadline => {
+                    tokio::time::sleep(SHED_PAUSE).await
+                }
+                outcome => return outcome.map_err(Refusal::after_a_write),
+            }
+        }
+    };
     if let Some(first) = first
-        && send(first, withdrawal(false)).await? != Reply::Done
+        && withdrawal(first, false).await? != Reply::Done
     {
         return Ok(false);
     }
     let others = partitions.into_iter().filter(|partition| Some(*partition) != first);
-    try_join_all(others.map(|partition| send(partition, withdrawal(true)))).await?;
-    Ok(true)
+    let outcomes = join_all(others.map(|partition| withdrawal(partition, true))).await;
+    outcomes.into_iter().find_map(Result::err).map_or(Ok(true), Err)
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ impl Partitions {
     fn withdraw(&self, verdict: Verdict) -> bool {
         let Verdict::Withdraw { first, .. } = verdict else { panic!("nothing is to be withdrawn") };
         let send = |partition, envelope| ready(Ok(self.apply(partition, &envelope)));
-        withdraw(vec![0, 1], first, KEY, send).now_or_never().unwrap().unwrap()
+        withdraw(vec![0, 1], first, KEY, Instant::now(), send).now_or_never().unwrap().unwrap()
     }
 
     /// Which partitions have a job.
@@ -90,4 +90,18 @@ fn a_repetition_that_meets_a_portion_of_another_size_is_told_so_and_withdraws_no
     let replies = vec![(2, vec![2], Err(Refusal::new(Code::QueueFull, "full"))), (0, vec![0, 1], Ok(kept))];
     let Verdict::Settled(Outcome::Unknown(Some(refusal))) = judge(replies, false) else { panic!("it is withdrawn") };
     assert_eq!(refusal.code, Code::Conflict);
+}
+
+#[tokio::test]
+async fn a_withdrawal_that_is_shed_is_repeated_or_the_caller_is_not_told_that_nothing_changed() {
+    for (patience, outcome, stays) in [(600, Ok(true), false), (0, Err(Code::NoLeader), true)] {
+        let (partitions, is_busy) = (Partitions::half_forgotten(), Cell::new(true));
+        partitions.repeat();
+        let send = |partition, envelope| match is_busy.take() {
+            true => ready(Err(Refusal::new(Code::Shed, "busy"))),
+            false => ready(Ok(partitions.apply(partition, &envelope))),
+        };
+        let withdrawn = withdraw(vec![0, 1], Some(1), KEY, Instant::now() + Duration::from_secs(patience), send).await;
+        assert_eq!((withdrawn.map_err(|refusal| refusal.code), partitions.jobs()), (outcome, [stays, false]));
+    }
 }
