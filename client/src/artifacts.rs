@@ -4,7 +4,7 @@
 //! goes on with another node where it broke off. The client's deadline is how long either may go without a byte
 //! moving; how long it takes in all depends on the size.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bravo_api::Code;
@@ -30,7 +30,7 @@ const VERSION: HeaderName = HeaderName::from_static("x-version");
 pub enum Source {
     /// These bytes.
     Bytes(Bytes),
-    /// What the file holds; it must not change meanwhile.
+    /// What the file holds; it must not change meanwhile. A pipe is refused, as is all whose length is unknown.
     File(PathBuf),
 }
 
@@ -277,12 +277,7 @@ pub(crate) async fn opened(source: &Source, moved: Moved) -> Result<(Body, u64),
         }
         Source::File(path) => {
             let unreadable = |error: std::io::Error| Error::Invalid(format!("{}: {error}", path.display()));
-            let file = tokio::fs::File::open(path).await.map_err(unreadable)?;
-            let about = file.metadata().await.map_err(unreadable)?;
-            if about.is_dir() {
-                return Err(unreadable(std::io::ErrorKind::IsADirectory.into()));
-            }
-            let length = about.len();
+            let (file, length) = open_with_length(path).await.map_err(unreadable)?;
             let parts = stream::unfold(file.take(length), move |mut file| {
                 let moved = moved.clone();
                 async move {
@@ -299,6 +294,26 @@ pub(crate) async fn opened(source: &Source, moved: Moved) -> Result<(Body, u64),
             Ok((Body::new(StreamBody::new(parts)), length))
         }
     }
+}
+
+/// Opens a file whose length is known before it is read.
+async fn open_with_length(path: &Path) -> std::io::Result<(tokio::fs::File, u64)> {
+    let unknown = || std::io::Error::other("its length is unknown; copy it to a regular file first");
+    // This comes first, because opening a pipe waits for a writer.
+    #[cfg(unix)]
+    if std::os::unix::fs::FileTypeExt::is_fifo(&tokio::fs::metadata(path).await?.file_type()) {
+        return Err(unknown());
+    }
+    let mut file = tokio::fs::File::open(path).await?;
+    let about = file.metadata().await?;
+    if about.is_dir() {
+        return Err(std::io::ErrorKind::IsADirectory.into());
+    }
+    // Devices and the files of /proc report no length, whatever they hold.
+    if about.len() == 0 && file.read(&mut [0]).await? > 0 {
+        return Err(unknown());
+    }
+    Ok((file, about.len()))
 }
 
 fn place(project: &str, path: Option<&str>) -> String {

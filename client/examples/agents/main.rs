@@ -29,6 +29,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bravo_client::{Client, Error, Failure, JobContext, Output, Worker};
+use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, ValueEnum};
 use serde::Deserialize;
 use serde_json::json;
@@ -85,7 +86,12 @@ struct Args {
 impl Args {
     fn read(given: impl Iterator<Item = OsString>) -> Self {
         let matches = variables::without_empty(Self::command()).get_matches_from(given);
-        Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+        let mut args = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        // An option goes before a variable.
+        if matches.value_source("key_file") == Some(ValueSource::CommandLine) {
+            args.key.take_if(|_| matches.value_source("key") == Some(ValueSource::EnvVariable));
+        }
+        args
     }
 }
 
@@ -253,6 +259,19 @@ mod tests {
         let args = Args::read(["bravo-agent", "--type", "testing"].into_iter().map(OsString::from));
         assert_eq!((args.servers, args.key), (vec!["http://127.0.0.1:7700".to_owned()], None));
         assert_eq!((args.ca, args.cert, args.cert_key, args.grace_ms), (None, None, None, 2_000));
+    }
+
+    #[test]
+    fn the_option_for_a_key_file_goes_before_the_variable_for_a_key() {
+        if !std::env::var("BRAVO_API_KEY").is_ok_and(|key| key == "inherited") {
+            let mut again = std::process::Command::new(std::env::current_exe().unwrap());
+            again.args(["--exact", "tests::the_option_for_a_key_file_goes_before_the_variable_for_a_key"]);
+            assert!(again.env("BRAVO_API_KEY", "inherited").status().unwrap().success());
+            return;
+        }
+        let key = |line: &str| Args::read(line.split(' ').map(OsString::from)).key;
+        assert_eq!(key("bravo-agent --type testing").as_deref(), Some("inherited"));
+        assert_eq!(key("bravo-agent --type testing --key-file key"), None);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Artifacts against played nodes: what is sent, what a lost node costs, how refusals come back.
 
 use std::convert::Infallible;
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,9 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use parking_lot::Mutex;
+use tokio::io::AsyncWriteExt;
+
+use crate::cli::{bravo, finish};
 
 type Body = UnsyncBoxBody<Bytes, std::io::Error>;
 
@@ -262,4 +266,28 @@ async fn the_command_line_puts_standard_input_and_gets_into_a_file() {
     assert_eq!((&put.body, put.headers["content-type"].to_str().unwrap()), (&content(), "text/x"));
     assert!(put.uri.ends_with("/api/v1/artifacts/p/a%20b/c"), "{}", put.uri);
     assert_eq!(put.headers["authorization"], "Bearer secret");
+}
+
+#[tokio::test]
+async fn a_source_of_unknown_length_is_refused_and_the_null_device_is_empty() {
+    let node = Node::start(Fault::None).await;
+    let client = client(&[&node]);
+    let (pipe, _writer) = std::io::pipe().unwrap();
+    for path in [&format!("/dev/fd/{}", pipe.as_raw_fd()), "/dev/zero"] {
+        let put = client.put_artifact("p", "a", Source::File(path.into()), None).await;
+        assert!(matches!(put, Err(Error::Invalid(_))), "{path}: {put:?}");
+    }
+    assert!(node.seen.lock().is_empty());
+    assert_eq!(client.put_artifact("p", "a", Source::File("/dev/null".into()), None).await.unwrap().size, 0);
+}
+
+#[tokio::test]
+async fn the_command_line_sends_all_that_comes_from_a_pipe() {
+    for arguments in [&["artifact", "put", "p", "a", "/dev/stdin"][..], &["cluster", "restore", "/dev/stdin"]] {
+        let node = Node::start(Fault::Refuse(409, "conflict")).await;
+        let mut child = bravo(&node.url, arguments);
+        child.stdin.take().unwrap().write_all(b"hello").await.unwrap();
+        assert_eq!(finish(child).await.0, 1);
+        assert!(node.seen.lock().iter().any(|seen| seen.body == "hello"), "{arguments:?}");
+    }
 }

@@ -247,6 +247,22 @@ async fn a_command_gets_the_payload_and_gives_the_result() {
     assert!(stderr.contains("oops 1\n"), "what a command says on stderr is seen, however it ends: {stderr}");
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_command_is_done_though_a_daemon_that_it_started_keeps_its_output() {
+    let mut node = Node::start().await;
+    let dir = tempfile::tempdir().unwrap();
+    let command = format!("setsid sh -c 'while [ -d {} ]; do sleep 0.1; done' & echo ok", dir.path().display());
+    let (child, mut stream) = worker(&mut node, &["--exec", &command]).await;
+    stream.push(vec![job(1, 300_000)]);
+    let batch = stream.acks().await;
+    assert_eq!(batch.acks[0].result.as_ref().unwrap().data, "\"ok\"");
+    stream.results(batch.sequence, &[""]);
+    signal(&child);
+    end(&mut stream).await;
+    assert_eq!(finish(child).await.0, 0);
+}
+
 pub(crate) async fn end(stream: &mut WorkEnd) {
     assert!(matches!(stream.next_but_credit().await, Some(Request::Stop(_))));
     stream.send(Response::Stopped(proto::Stopped {}));

@@ -102,3 +102,53 @@ async fn tasks_and_templates_may_be_yaml_and_answers_of_language_models() {
     let (code, _, stderr) = finish(bravo(&node.url, &["template", "apply", &twice])).await;
     assert_eq!((code, stderr), (2, format!("bravo: {twice}: line 2: id is there twice\n")));
 }
+
+#[tokio::test]
+async fn a_file_of_json_lines_never_becomes_one_job_of_bytes() {
+    let (node, file) = (Node::start().await, tempfile::NamedTempFile::new().unwrap());
+    let enqueue = ["job", "enqueue", "--queue", "q", "--json-lines", "--file", file.path().to_str().unwrap()];
+    for (text, expected) in [("1\n2\n", (2, 0)), ("1\n", (0, 1))] {
+        std::fs::write(&file, text).unwrap();
+        let (code, _, stderr) = finish(bravo(&node.url, &enqueue)).await;
+        assert_eq!((code, node.shared.jobs.lock().len()), expected, "{stderr}");
+    }
+}
+
+#[tokio::test]
+async fn a_template_that_replaces_another_of_the_same_apply_is_warned_of() {
+    let node = Node::start().await;
+    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let [first, second] = dirs.each_ref().map(|dir| dir.path().to_str().unwrap());
+    std::fs::write(format!("{first}/x.json"), "{}").unwrap();
+    let warning = format!("bravo: warning: {second}/x.json replaces {first}/x.json as template x\n");
+    for (text, expected) in [("{}", ""), (r#"{"description":"d"}"#, &warning)] {
+        std::fs::write(format!("{second}/x.json"), text).unwrap();
+        let (code, _, stderr) = finish(bravo(&node.url, &["template", "apply", first, second])).await;
+        assert_eq!((code, stderr.as_str()), (0, expected));
+    }
+}
+
+#[tokio::test]
+async fn a_key_file_that_is_given_as_an_option_beats_the_variable_also_in_children() {
+    let (mut node, file) = (Node::start().await, tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&file, "filed\n").unwrap();
+    let name = file.path().to_str().unwrap();
+    for (arguments, header) in [
+        (&["--key-file", name, "job", "get", "j0-1"][..], "Bearer filed"),
+        (&["job", "get", "j0-1", "--key-file", name], "Bearer filed"),
+        (&["--key", "given", "job", "get", "j0-1", "--key-file", name], "Bearer given"),
+    ] {
+        assert_eq!(finish(bravo(&node.url, arguments)).await.0, 0);
+        assert_eq!(node.shared.authorization.lock().take().unwrap(), header);
+    }
+    assert_eq!(finish(bravo(&node.url, &["job", "get", "j0-1", "--key-file", &format!("{name}.absent")])).await.0, 2);
+
+    let (child, mut stream) = worker(&mut node, &["--key-file", name, "--exec", "echo $BRAVO_API_KEY"]).await;
+    stream.push(vec![job(1, 30_000)]);
+    let batch = stream.acks().await;
+    assert_eq!(batch.acks[0].result.as_ref().unwrap().data, "\"filed\"");
+    stream.results(batch.sequence, &[""]);
+    signal(&child);
+    end(&mut stream).await;
+    assert_eq!(finish(child).await.0, 0);
+}

@@ -9,6 +9,7 @@ use clap::Subcommand;
 use crate::exit::Failure;
 use crate::global::Global;
 use crate::output::{Table, fields, more, or_dash, show};
+use crate::spool;
 use crate::whole::Whole;
 
 #[derive(clap::Args)]
@@ -71,8 +72,9 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
     let client = global.client()?;
     match args.command {
         Command::Put { project, path, file, content_type } => {
-            // Held until the end: what comes from standard input can be sent again, as any file can.
-            let spooled = if file == Path::new("-") { Some(spool().await?) } else { None };
+            // Held until the end: what comes from standard input or a pipe can be sent again, as any file can.
+            let spooled =
+                if file == Path::new("-") { Some(spool::stdin().await?) } else { spool::if_pipe(&file).await? };
             let file = spooled.as_ref().map_or(file, |spooled| spooled.path().to_owned());
             let put = client.put_artifact(&project, &path, Source::File(file), content_type.as_deref()).await?;
             show(global.output, &put, |put| {
@@ -103,17 +105,6 @@ async fn write_out(artifact: bravo_client::Artifact, out: &Path) -> Result<(), F
     let (whole, file) = Whole::create(out, 0o666).await.map_err(failed)?;
     artifact.write_to(file).await?;
     whole.keep().map_err(failed)
-}
-
-/// All of standard input, in a file that goes when it is dropped.
-async fn spool() -> Result<tempfile::NamedTempFile, Failure> {
-    let name = Path::new("standard input");
-    let failed = |error: std::io::Error| of_file(name, &error);
-    let spooled = tempfile::NamedTempFile::new().map_err(failed)?;
-    let mut file = tokio::fs::File::from_std(spooled.reopen().map_err(failed)?);
-    tokio::io::copy(&mut tokio::io::stdin(), &mut file).await.map_err(failed)?;
-    tokio::io::AsyncWriteExt::flush(&mut file).await.map_err(failed)?;
-    Ok(spooled)
 }
 
 fn listed(page: &ArtifactListAnswer) -> String {

@@ -13,6 +13,7 @@ use serde_json::json;
 use crate::exit::Failure;
 use crate::global::Global;
 use crate::output::{Table, or_dash, show};
+use crate::spool;
 use crate::whole::Whole;
 
 /// How long a cluster may take over a backup that it has.
@@ -128,6 +129,8 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
         }
         Command::Restore { file, paused } => {
             let client = global.builder()?.deadline(RESTORE_MAX).build()?;
+            let spooled = spool::if_pipe(&file).await?;
+            let file = spooled.as_ref().map_or(file, |spooled| spooled.path().to_owned());
             let restored = if paused { client.restore_paused(file).await? } else { client.restore(file).await? };
             show(format, &restored, restored_text)?;
             if paused && !restored.paused {

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bravo_client::{Client, ClientBuilder};
-use clap::{Args, ValueEnum};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, ValueEnum};
 
 use crate::exit::Failure;
 use crate::text::read;
@@ -32,7 +33,7 @@ pub(crate) struct Global {
     #[arg(long, global = true, env = "BRAVO_API_KEY", hide_env_values = true)]
     pub(crate) key: Option<String>,
 
-    /// A file with the API key, to keep it out of command lines and environments
+    /// A file with the API key, to keep it out of command lines and environments; this option replaces a key that is in the environment
     #[arg(long, global = true, env = "BRAVO_API_KEY_FILE", value_name = "FILE")]
     pub(crate) key_file: Option<PathBuf>,
 
@@ -66,6 +67,17 @@ pub(crate) enum Format {
 }
 
 impl Global {
+    /// Lets `--key-file` beat `BRAVO_API_KEY`. Its key takes the variable's place, since children inherit and prefer that.
+    pub(crate) fn prefer_key_file_option(&mut self, matches: &ArgMatches) {
+        if matches.value_source("key_file") == Some(ValueSource::CommandLine)
+            && matches.value_source("key") == Some(ValueSource::EnvVariable)
+        {
+            self.key = None;
+            // An unreadable file is reported later, by the commands that need a key.
+            self.key = self.api_key().ok().flatten();
+        }
+    }
+
     /// The API key, wherever it stands.
     pub(crate) fn api_key(&self) -> Result<Option<String>, Failure> {
         match (&self.key, &self.key_file) {

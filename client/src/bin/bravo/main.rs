@@ -30,6 +30,7 @@ mod run;
 mod scaling;
 mod schedule;
 mod search;
+mod spool;
 mod template;
 mod text;
 mod top;
@@ -134,7 +135,8 @@ struct Cli {
 #[tokio::main]
 async fn main() -> ExitCode {
     let matches = variables::without_empty(examples::shown(Cli::command())).get_matches();
-    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    cli.global.prefer_key_file_option(&matches);
     global::log();
     match cli.command.run(&cli.global).await {
         Ok(()) => ExitCode::SUCCESS,

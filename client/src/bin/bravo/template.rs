@@ -1,5 +1,6 @@
 //! `bravo template`: put, look at, search, delete and try out templates of workflows.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use bravo_client::json::{PreviewAnswer, RawJson, TemplateAnswer, TemplateListAnswer};
@@ -10,7 +11,7 @@ use serde::Serialize;
 use crate::definition;
 use crate::exit::Failure;
 use crate::global::Global;
-use crate::output::{Table, fields, more, or_dash, show};
+use crate::output::{Table, fields, more, or_dash, printable, remark, show};
 use crate::text;
 
 #[derive(clap::Args)]
@@ -65,6 +66,13 @@ enum Command {
     },
 }
 
+/// A template as it was read from a file.
+struct Document {
+    path: PathBuf,
+    name: String,
+    text: String,
+}
+
 /// What an apply did with one file.
 #[derive(Serialize)]
 struct Applied {
@@ -112,9 +120,10 @@ async fn apply(client: &Client, global: &Global, paths: &[PathBuf]) -> Result<()
     for path in paths {
         files.extend(documents(path)?);
     }
+    warn_of_replaced(&files);
     let mut templates = Vec::new();
     let mut refused = None;
-    for (name, text) in files {
+    for Document { name, text, .. } in files {
         match client.put_template(&name, text, None).await {
             Ok(put) => {
                 let version = put.template.unwrap_or_default().version;
@@ -142,14 +151,25 @@ async fn apply(client: &Client, global: &Global, paths: &[PathBuf]) -> Result<()
     refused.map_or(Ok(()), |error| Err(error.into()))
 }
 
+/// Of different files with one name the last wins. That may be intended, so it is no error.
+fn warn_of_replaced(files: &[Document]) {
+    let mut by_name = BTreeMap::new();
+    for file in files {
+        if let Some(earlier) = by_name.insert(&file.name, file).filter(|earlier| earlier.text != file.text) {
+            let (later, earlier) = (file.path.display(), earlier.path.display());
+            remark(&printable(&format!("bravo: warning: {later} replaces {earlier} as template {}", file.name)));
+        }
+    }
+}
+
 /// Name and text of a file, or of the definitions in a folder, in the order of their names.
-fn documents(path: &Path) -> Result<Vec<(String, String)>, Failure> {
+fn documents(path: &Path) -> Result<Vec<Document>, Failure> {
     let failed = |error: std::io::Error| Failure::Usage(format!("{}: {error}", path.display()));
     if !path.is_dir() {
         let text = definition::read(path)?;
         let name = path.file_stem().and_then(|stem| stem.to_str());
         let name = name.ok_or_else(|| Failure::Usage(format!("{}: no name for a template", path.display())))?;
-        return Ok(vec![(name.to_owned(), text)]);
+        return Ok(vec![Document { path: path.to_owned(), name: name.to_owned(), text }]);
     }
     let entries = std::fs::read_dir(path).and_then(Iterator::collect::<Result<Vec<_>, _>>).map_err(failed)?;
     let mut files: Vec<PathBuf> = entries.into_iter().map(|entry| entry.path()).collect();

@@ -59,7 +59,7 @@ pub(crate) struct Args {
     unique_for_ms: Option<u64>,
     /// Jobs with the same key run one after the other
     #[arg(long, value_name = "KEY")]
-    order_key: Option<String>,
+    pub(super) order_key: Option<String>,
     /// Of jobs with the same key, as many run at once as the queue's configuration allows
     #[arg(long, value_name = "KEY")]
     concurrency_key: Option<String>,
@@ -151,6 +151,12 @@ impl Args {
         let content = text::bytes(path)?;
         Ok(match text::json(&content) {
             Some(json) => job.json_text(json),
+            // clap waives `requires` beside --file, which is harmless only for a single JSON value.
+            None if self.json_lines => {
+                return Err(Failure::Usage(
+                    "--json-lines does not read --file: use --lines --json-lines < FILE".into(),
+                ));
+            }
             None => job.bytes(content),
         })
     }

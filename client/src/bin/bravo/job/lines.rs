@@ -10,6 +10,7 @@ use bravo_client::{Client, Enqueued, Error, NewJob, Pending, Producer, limits};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, BufReader};
 
 use super::enqueue::{Args, is_json};
+use super::stdin::Stdin;
 use crate::exit::Failure;
 use crate::global::Format;
 use crate::output::{remark, show};
@@ -52,7 +53,8 @@ impl Tally {
 pub(super) async fn run(args: &Args, client: &Client, format: Format) -> Result<(), Failure> {
     let template = args.job()?;
     let producer = client.producer();
-    let mut lines = BufReader::with_capacity(1 << 20, text::utf8(tokio::io::stdin()).await.map_err(unreadable)?);
+    let stdin = Stdin::start().map_err(unreadable)?;
+    let mut lines = BufReader::with_capacity(1 << 20, text::utf8(stdin).await.map_err(unreadable)?);
     let start = Instant::now();
     let mut tally = Tally::default();
     let mut pending = VecDeque::new();
@@ -79,8 +81,9 @@ pub(super) async fn run(args: &Args, client: &Client, format: Format) -> Result<
                 }
             };
             let Some(read) = read else { break };
-            if !read.map_err(unreadable)? {
-                at_end = true;
+            if !matches!(read, Ok(true)) {
+                at_end = read.is_ok();
+                failed = read.err().map(unreadable);
                 break;
             }
             number += 1;
@@ -99,7 +102,9 @@ pub(super) async fn run(args: &Args, client: &Client, format: Format) -> Result<
             }
         }
         // The producer bounds what waits by its size there, where a large line is a short name.
-        let pending_max = if chunk.bytes > limits::PAYLOAD_BYTES_MAX { 0 } else { PENDING_MAX };
+        let is_large = chunk.bytes > limits::PAYLOAD_BYTES_MAX;
+        // A second chunk in flight would overtake one that is refused or sent again.
+        let pending_max = if is_large || args.order_key.is_some() { 0 } else { PENDING_MAX };
         if !chunk.jobs.is_empty() {
             pending.push_back((producer.submit(chunk.jobs.clone()).await, chunk));
         }

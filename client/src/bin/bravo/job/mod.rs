@@ -2,6 +2,7 @@
 
 mod enqueue;
 mod lines;
+mod stdin;
 
 use bravo_client::json::{JobAnswer, JobListAnswer, JobStateAnswer, ListJobsQuery, RawJson, WhyAnswer};
 use clap::Subcommand;

@@ -41,7 +41,7 @@ pub(super) async fn stream(id: &str, client: &Client, format: Format) -> Result<
                 (format!("{step}  {data}\n"), json!({ "event": "data", "step": step, "data": data }))
             }
             Emitted::Reset { step } => (format!("{step}  begins\n"), json!({ "event": "reset", "step": step })),
-            Emitted::Missed => ("earlier events are lost\n".to_owned(), json!({ "event": "missed" })),
+            Emitted::Missed => ("earlier events may be lost\n".to_owned(), json!({ "event": "missed" })),
         };
         show(format, &event, |_| line)?;
     }

@@ -10,6 +10,7 @@ use bravo_client::{Failure, JobContext, Output, limits};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStdin, Command};
 use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 use super::group::Group;
 use crate::guard::Guard;
@@ -55,13 +56,17 @@ pub(super) async fn run(exec: Arc<Exec>, job: JobContext) -> Result<Output, Fail
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
 
     let too_much = Notify::new();
-    let mut talk =
-        std::pin::pin!(async { tokio::join!(feed(stdin, job.payload()), head(stdout, &too_much), tail(stderr)) });
+    let given_up = CancellationToken::new();
+    let mut talk = std::pin::pin!(async {
+        let fed = given_up.run_until_cancelled(feed(stdin, job.payload()));
+        let (_, stdout, stderr) = tokio::join!(fed, head(stdout, &too_much, &given_up), tail(stderr, &given_up));
+        (stdout, stderr)
+    });
     let mut said = None;
     let ended = loop {
         tokio::select! {
             status = child.wait() => break Ok(status?),
-            ((), stdout, stderr) = &mut talk, if said.is_none() => said = Some((stdout, stderr)),
+            output = &mut talk, if said.is_none() => said = Some(output),
             () = too_much.notified() => break Err(Failure::new(TOO_MUCH)),
             () = job.cancelled() => break Err(job.cancellation()),
         }
@@ -82,7 +87,7 @@ pub(super) async fn run(exec: Arc<Exec>, job: JobContext) -> Result<Output, Fail
         }
     };
     if said.is_none() {
-        said = tokio::time::timeout(LINGER, &mut talk).await.ok().map(|((), stdout, stderr)| (stdout, stderr));
+        said = tokio::time::timeout(LINGER, &mut talk).await.ok();
     }
     match said {
         Some((stdout, stderr)) => {
@@ -92,7 +97,10 @@ pub(super) async fn run(exec: Arc<Exec>, job: JobContext) -> Result<Output, Fail
         // Children went on in the background, with the command's output in their hands.
         None => {
             group.kill();
-            let ((), stdout, stderr) = talk.await;
+            let said = tokio::time::timeout(LINGER, &mut talk).await;
+            // Who left the group may hold it for ever.
+            given_up.cancel();
+            let (stdout, stderr) = if let Ok(said) = said { said } else { talk.await };
             outcome(status, stdout, &stderr)
         }
     }
@@ -126,10 +134,15 @@ async fn feed(stdin: Option<ChildStdin>, payload: &[u8]) {
 }
 
 /// All that comes, unless it is too much.
-async fn head(stdout: Option<impl AsyncRead + Unpin>, too_much: &Notify) -> Option<Vec<u8>> {
+async fn head(
+    stdout: Option<impl AsyncRead + Unpin>,
+    too_much: &Notify,
+    given_up: &CancellationToken,
+) -> Option<Vec<u8>> {
     let mut text = Vec::new();
     let limit = STDOUT_BYTES_MAX as u64;
-    stdout?.take(limit + 1).read_to_end(&mut text).await.ok()?;
+    let mut stdout = stdout?.take(limit + 1);
+    while given_up.run_until_cancelled(stdout.read_buf(&mut text)).await.unwrap_or(Ok(0)).ok()? > 0 {}
     if text.len() > STDOUT_BYTES_MAX {
         // The command is stopped: it would work on in vain.
         too_much.notify_one();
@@ -139,11 +152,11 @@ async fn head(stdout: Option<impl AsyncRead + Unpin>, too_much: &Notify) -> Opti
 }
 
 /// The end of what comes; all of it goes to the worker's stderr.
-async fn tail(stderr: Option<impl AsyncRead + Unpin>) -> String {
+async fn tail(stderr: Option<impl AsyncRead + Unpin>, given_up: &CancellationToken) -> String {
     let mut kept: VecDeque<u8> = VecDeque::new();
     let mut buffer = [0; 1 << 10];
     if let Some(mut stderr) = stderr {
-        while let Ok(count @ 1..) = stderr.read(&mut buffer).await {
+        while let Some(Ok(count @ 1..)) = given_up.run_until_cancelled(stderr.read(&mut buffer)).await {
             let _ = tokio::io::stderr().write_all(&buffer[..count]).await;
             kept.extend(&buffer[..count]);
             kept.drain(..kept.len().saturating_sub(STDERR_BYTES_KEPT));
