@@ -92,6 +92,33 @@ async fn a_watcher_goes_on_at_another_node_when_its_own_is_killed() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_question_is_asked_and_answered_while_steps_follow_each_other() {
+    async fn busy(run: RunContext, (): ()) -> Result<Option<u32>, Failure> {
+        let mut answer = run.ask("stop");
+        let work = || async {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            Ok(())
+        };
+        loop {
+            tokio::select! {
+                done = run.step("work", &(), work) => done?,
+                answer = &mut answer => return answer,
+            }
+        }
+    }
+    let (_procs, client) = cluster().await;
+    working(Worker::tasks(&client).task("busy", busy), async {
+        let run = client.start("busy", &()).await.unwrap();
+        while run.answer_link("stop", None).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        run.answer("stop", &7).await.unwrap();
+        assert_eq!(run.result::<u32>().await.unwrap(), 7);
+    })
+    .await;
+}
+
 #[derive(Deserialize)]
 struct Person {
     name: String,

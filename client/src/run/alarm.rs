@@ -61,12 +61,16 @@ impl Alarm {
         self.bell.is_rung.swap(false, Ordering::AcqRel)
     }
 
+    pub(super) fn is_rung(&self) -> bool {
+        self.bell.is_rung.load(Ordering::Acquire)
+    }
+
     /// Whether something outside could wake the code, or just did.
     pub(super) fn is_held(&self) -> bool {
         let clones = Arc::strong_count(&self.bell);
         // Who let go of the last clone may have rung before.
         fence(Ordering::Acquire);
-        clones > 2 || self.bell.is_rung.load(Ordering::Acquire)
+        clones > 2 || self.is_rung()
     }
 
     /// Ready when nothing outside could wake the code any more. A channel wakes it first and drops its clone later, on another
@@ -83,7 +87,7 @@ impl Alarm {
     pub(super) async fn rung(&self) {
         std::future::poll_fn(|context: &mut Context<'_>| {
             self.bell.driver.register(context.waker());
-            if self.bell.is_rung.load(Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
+            if self.is_rung() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
     }

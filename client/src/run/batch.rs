@@ -22,13 +22,15 @@ type Answer<A> = oneshot::Sender<Result<A, Error>>;
 type Call<Q, A> = Arc<dyn Fn(Vec<Q>) -> BoxFuture<'static, Result<Vec<A>, Error>> + Send + Sync>;
 
 /// Sends items. It ends when nobody can send any more.
-pub(super) struct Batch<Q, A>(mpsc::Sender<(Q, Answer<A>)>);
+///
+/// Each item has a caller that waits for it. Places in a bounded channel could all go to callers that are not being polled.
+pub(super) struct Batch<Q, A>(mpsc::UnboundedSender<(Q, Answer<A>)>);
 
 impl<Q: Message + Clone + 'static, A: Send + 'static> Batch<Q, A> {
     pub(super) fn new(
         call: impl Fn(Vec<Q>) -> BoxFuture<'static, Result<Vec<A>, Error>> + Send + Sync + 'static,
     ) -> Self {
-        let (items, waiting) = mpsc::channel(ITEMS_MAX);
+        let (items, waiting) = mpsc::unbounded_channel();
         background::spawn(send_all(Arc::new(call), waiting));
         Self(items)
     }
@@ -36,12 +38,12 @@ impl<Q: Message + Clone + 'static, A: Send + 'static> Batch<Q, A> {
     /// The answer to an item. What may pass is tried again for as long as somebody waits for it.
     pub(super) async fn send(&self, item: Q) -> Result<A, Error> {
         let (answer, answered) = oneshot::channel();
-        self.0.send((item, answer)).await.map_err(|_| Error::Stopped)?;
+        self.0.send((item, answer)).map_err(|_| Error::Stopped)?;
         answered.await.unwrap_or(Err(Error::Stopped))
     }
 }
 
-async fn send_all<Q: Message + Clone, A>(call: Call<Q, A>, mut waiting: mpsc::Receiver<(Q, Answer<A>)>) {
+async fn send_all<Q: Message + Clone, A>(call: Call<Q, A>, mut waiting: mpsc::UnboundedReceiver<(Q, Answer<A>)>) {
     let mut items = Vec::new();
     while waiting.recv_many(&mut items, ITEMS_MAX).await > 0 {
         while !items.is_empty() {

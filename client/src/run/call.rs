@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 
 use super::inner::Inner;
 use super::state::Expected;
+use super::turns::Asker;
 use crate::Failure;
 
 tokio::task_local! {
@@ -100,7 +101,7 @@ pub(super) struct Arrival<'a> {
 }
 
 impl Inner {
-    /// The entry of a key that the journal has.
+    /// The entry of a key that the journal has. One that only says that its step began comes after all others.
     pub(super) fn entry(&self, key: &str) -> Arrival<'_> {
         Arrival { run: self, key: key.into(), expected: None }
     }
@@ -117,7 +118,8 @@ impl Future for Arrival<'_> {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let waker = Some(context.waker()).filter(|waker| !self.run.alarm.is_own(waker)).cloned();
         let is_strange = waker.is_some();
-        let found = self.run.state.lock().ask(&self.key, self.expected.as_ref(), waker);
+        let asker = Asker { waker, is_apart: tokio::task::try_id() != self.run.task };
+        let found = self.run.state.lock().ask(&self.key, self.expected.as_ref(), asker);
         if is_strange {
             // The run does not see by itself that something has changed.
             self.run.alarm.ring();

@@ -115,7 +115,7 @@ impl Inner {
                 self.ready(&at.step).await?;
             }
             let wait = proto::Wait { on: Some(proto::wait::On::Child(true)), ..Default::default() };
-            let entry = self.wait(&at.key, Expected { wait, end: None }).await;
+            let entry = self.wait(&at.key, Expected { wait, ..Expected::default() }).await;
             if is_workflow { self.results(entry).await } else { self.result(entry).await }
         };
         Call::new(self, place, work.boxed())

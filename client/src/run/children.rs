@@ -10,7 +10,7 @@ use proto::journal_entry::What;
 
 use super::batch::Batch;
 use super::call::Place;
-use super::inner::Inner;
+use super::inner::{Busy, Inner};
 use super::key::digest;
 use super::state::End;
 use crate::{Error, Failure};
@@ -93,6 +93,7 @@ impl Inner {
     }
 
     async fn send(&self, children: &Children, key: String, child: NewChild, detached: bool) -> Result<String, Error> {
+        let _busy = Busy::new(self);
         let client = &self.exchange.client;
         let path = || self.path(&format!("{key}/~arguments"));
         match child {
@@ -106,7 +107,7 @@ impl Inner {
                 workflow.input = client.fit_members(self.job.project(), &path(), workflow.input).await?;
                 let (id, lease_token, workflow) = (self.job.id().to_owned(), self.job.lease_token(), Some(workflow));
                 let request = proto::SpawnWorkflowRequest { id, lease_token, key: key.clone(), detached, workflow };
-                let id = client.spawn_workflow(request).await?.id;
+                let id = self.patiently(|| client.spawn_workflow(request.clone())).await?.id;
                 // It is noted even alone: the same call would be refused once its template is deleted or changed.
                 children.new.lock().insert(key, id.clone());
                 Ok(id)

@@ -12,17 +12,18 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bravo_api::{Code, proto};
+use bravo_api::proto;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::children::STARTED;
 use super::exchange::Exchange;
 use super::inner::Inner;
+use super::park::Looks;
 use super::state::End;
 use super::{RunContext, Task};
 use crate::worker::Ended;
-use crate::{Error, Failure, JobContext, Output};
+use crate::{Failure, JobContext, Output};
 
 /// How long code may await something unknown beside its waits before it is parked all the same.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -76,6 +77,7 @@ struct Over(Arc<Inner>);
 impl Drop for Over {
     fn drop(&mut self) {
         self.0.over.cancel();
+        self.0.is_look_next.send_replace(false);
         self.0.state.lock().wake();
     }
 }
@@ -83,7 +85,7 @@ impl Drop for Over {
 impl Inner {
     /// How the lease ends; none: the code is to begin anew under the same lease.
     async fn drive(&self, code: &mut Function) -> Option<Ended> {
-        let mut heard = 0;
+        let (mut heard, mut looks) = (0, None);
         loop {
             self.alarm.take();
             let polled = code.as_mut().poll(&mut Context::from_waker(self.alarm.waker()));
@@ -94,16 +96,33 @@ impl Inner {
             if let Some(end) = self.state.lock().end.clone() {
                 return Some(end.into());
             }
+            // Otherwise the poll may have been cut short.
+            if !self.alarm.is_rung() && tokio::task::coop::has_budget_remaining() {
+                self.state.lock().turns.pass();
+            }
+            if std::mem::take(&mut self.state.lock().is_behind) {
+                match self.catch_up().await {
+                    Ok(()) => continue,
+                    Err(end) => return Some(end.into()),
+                }
+            }
             if self.is_replayed_now().await {
                 self.told.end().await;
                 return self.check_replay().err().map(Ended::from);
             }
-            if self.state.lock().deliver() {
+            if self.state.lock().turns.give() {
                 heard += 1;
                 if heard % AT_ONCE == 0 {
                     tokio::task::yield_now().await;
                 }
                 continue;
+            }
+            let finished = self.state.lock().take_clean_up();
+            if let Some(finished) = finished {
+                match self.tell_clean_up(finished).await {
+                    Ok(()) => continue,
+                    Err(end) => return Some(end.into()),
+                }
             }
             if self.is_cancelled() {
                 let why = self.job.cancellation();
@@ -113,7 +132,7 @@ impl Inner {
                 self.state.lock().cancel();
                 continue;
             }
-            if let Err(ended) = self.wait_for_more(Instant::now()).await {
+            if let Err(ended) = self.wait_for_more(Instant::now(), &mut looks).await {
                 return Some(ended);
             }
             if self.state.lock().has_lost_children {
@@ -143,7 +162,7 @@ impl Inner {
     }
 
     /// Ends a run that a test replays, if it has taken another way than before.
-    fn check_replay(&self) -> Result<(), End> {
+    pub(super) fn check_replay(&self) -> Result<(), End> {
         let Some(replays) = &self.exchange.replays else { return Ok(()) };
         replays.difference(self.job.id(), &self.state.lock()).map_or(Ok(()), |why| Err(End::Refused(why)))
     }
@@ -154,13 +173,27 @@ impl Inner {
     }
 
     /// The code waits, since it was polled at this time. Returns when it is to be polled again, or with the end of the lease.
-    async fn wait_for_more(&self, polled: Instant) -> Result<(), Ended> {
+    async fn wait_for_more(&self, polled: Instant, looks: &mut Option<Looks>) -> Result<(), Ended> {
+        let mut looks = self.state.lock().has_foreign().then(|| looks.get_or_insert_with(Looks::new));
+        if *self.is_look_next.borrow() {
+            if let Some(looks) = &mut looks {
+                self.look(looks).await?;
+            }
+            self.is_look_next.send_replace(false);
+            return Ok(());
+        }
         let is_held = self.alarm.is_held();
-        let (waits, patience, end, time) = {
+        let (waits, has_signal, patience, time, timeout) = {
             let state = self.state.lock();
             let patience = if state.has_strangers() { PATIENCE_SHORT } else { PATIENCE };
             let patience = Some(patience).filter(|_| !state.computes());
-            (!state.waits_for_nothing(), patience, state.next_end(false), state.next_end(true))
+            (
+                !state.waits_for_nothing(),
+                state.waits_for_signal(),
+                patience,
+                state.next_end(true),
+                state.next_end(false),
+            )
         };
         if !is_held && !waits {
             return Err(Ended::Done(Err(Failure::new("the code waits for something that can never come"))));
@@ -169,8 +202,12 @@ impl Inner {
         if !is_held && !is_soon {
             return self.park().await;
         }
+        let look = looks.as_ref().and_then(|looks| {
+            let usual = (is_soon || patience.is_none()).then(|| looks.usual(is_soon && has_signal));
+            usual.into_iter().chain(timeout.map(|end| looks.for_timeout(end))).min()
+        });
         let patient = patience.filter(|_| is_held && waits).map(|patience| polled + patience);
-        let until = [end, patient].into_iter().flatten().min();
+        let until = [time, look, patient].into_iter().flatten().min();
         tokio::select! {
             () = self.alarm.rung() => {
                 // What it awaits may want other tasks to have their turn.
@@ -181,59 +218,17 @@ impl Inner {
             () = self.job.cancelled(), if !self.state.lock().is_cancelled => return Ok(()),
             () = sleep_until(until.unwrap_or(polled)), if until.is_some() => (),
         }
-        let over = self.state.lock().ended(Instant::now());
-        if !over.is_empty() {
-            return self.try_write(over).await.map_err(Ended::from);
+        if let Some(looks) = looks.filter(|_| until == look) {
+            return self.look(looks).await;
+        }
+        if until == time {
+            let over = self.state.lock().ended(Instant::now());
+            return Ok(self.try_write(over).await?);
         }
         if patience == Some(PATIENCE) {
             tracing::warn!(run = self.job.id(), "it is parked although it awaits something that is no step");
         }
         self.park().await
-    }
-
-    /// Gives the lease back, unless something is there already that the code waits for.
-    async fn park(&self) -> Result<(), Ended> {
-        self.check_replay()?;
-        // The cluster takes events only under the lease.
-        self.told.end().await;
-        self.job.leave(true);
-        loop {
-            let park = {
-                let state = self.state.lock();
-                proto::Park {
-                    id: self.job.id().into(),
-                    lease_token: self.job.lease_token(),
-                    waits: state.waits(Instant::now()),
-                    cleans_up: state.cleans_up,
-                    cancel_known: state.is_cancelled,
-                }
-            };
-            let is_known = park.cancel_known;
-            let answer = self.exchange.parks.send(park).await;
-            if self.misses_children(&answer) {
-                self.job.leave(false);
-                return Ok(());
-            }
-            let Some(result) = self.heard(answer).await? else { continue };
-            if result.parked {
-                return Err(Ended::Gone);
-            }
-            self.job.leave(false);
-            if result.entries.is_empty() && (is_known || !result.cancel_requested) {
-                return Err(Ended::Done(Err(Failure::new("the cluster neither parked the run nor let it go on"))));
-            }
-            self.state.lock().add(result.entries);
-            return Ok(());
-        }
-    }
-
-    /// Whether a park was refused because children are gone whose ids the journal has. A retry from the end of a child does
-    /// that, and the code then begins anew and starts them again.
-    fn misses_children(&self, answer: &Result<proto::RunResult, Error>) -> bool {
-        let is_refused = answer.as_ref().is_ok_and(|result| result.code == Code::InvalidArgument.as_str());
-        let mut state = self.state.lock();
-        state.has_lost_children = is_refused && state.begin_with(STARTED).next().is_some();
-        state.has_lost_children
     }
 }
 
@@ -241,6 +236,7 @@ impl From<End> for Ended {
     fn from(end: End) -> Self {
         match end {
             End::Lost => Self::Gone,
+            End::Failed(why) => Self::Done(Err(Failure::new(why))),
             End::Refused(why) => Self::Done(Err(Failure::new(why).dead())),
         }
     }

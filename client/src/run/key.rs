@@ -44,18 +44,26 @@ impl Names {
         let path = if step.is_empty() { name.to_owned() } else { format!("{step}/{name}") };
         let count = self.0.entry(path.clone()).or_default();
         *count += 1;
-        let key = if *count == 1 { path } else { format!("{path}#{count}") };
-        if key.len() <= limits::JOURNAL_KEY_BYTES_MAX {
-            return key;
-        }
-        let shown: String = key.chars().take(SHOWN_CHARS).collect();
-        format!("{shown}…{}", blake3::hash(key.as_bytes()).to_hex())
+        fitted(if *count == 1 { path } else { format!("{path}#{count}") })
     }
 
     /// A step begins anew.
     pub(super) fn forget(&mut self, step: &str) {
         self.0.retain(|path, _| !is_inside(path, step));
     }
+}
+
+/// The key of what the library itself notes about another key.
+pub(super) fn about(key: &str, what: &str) -> String {
+    fitted(format!("{key}/~{what}"))
+}
+
+fn fitted(key: String) -> String {
+    if key.len() <= limits::JOURNAL_KEY_BYTES_MAX {
+        return key;
+    }
+    let shown: String = key.chars().take(SHOWN_CHARS).collect();
+    format!("{shown}…{}", blake3::hash(key.as_bytes()).to_hex())
 }
 
 /// Whether something belongs to what a step does.

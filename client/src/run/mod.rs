@@ -21,11 +21,13 @@ mod exchange;
 mod handle;
 mod inner;
 mod key;
+mod park;
 mod replays;
 mod state;
 mod step;
 mod stream;
 mod told;
+mod turns;
 mod value;
 mod wait;
 

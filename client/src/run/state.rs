@@ -1,6 +1,6 @@
 //! What a run knows: its journal, what its code waits for, and what it hears next.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::task::{Poll, Waker};
 
 use bravo_api::{limits, proto};
@@ -8,25 +8,43 @@ use bytes::Bytes;
 use proto::journal_entry::What;
 use tokio::time::Instant;
 
-use super::key::{Names, is_inside};
+use super::key::{Names, about, is_inside};
+use super::turns::{Asker, Turns};
 
 /// What the journal says of a call that ended because the run was cancelled.
 pub(super) const CANCELLED: &[u8] = br#"{"cancelled":true}"#;
 
+/// Noted about a step's pause: it has begun, with so many milliseconds left.
+pub(super) const PAUSED: &str = "paused";
+/// Noted about a step that is done once: its place among the ends of others. Its own entry has the number of its beginning.
+const ENDED: &str = "ended";
+
 /// What the code waits for at the cluster.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Expected {
     /// As the cluster is told, but for the time that is left.
     pub(super) wait: proto::Wait,
     /// By this program's clock.
     pub(super) end: Option<Instant>,
+    /// It lies between two tries of a step.
+    pub(super) is_pause: bool,
 }
 
 struct Open {
     expected: Expected,
-    /// Waits are told in the order in which they came.
+    /// Waits of a kind are told in the order in which they came.
     place: u64,
-    waker: Option<Waker>,
+    asker: Asker,
+}
+
+impl Open {
+    fn is_timer(&self) -> bool {
+        self.expected.wait.on.is_none()
+    }
+
+    fn is_signal(&self) -> bool {
+        matches!(self.expected.wait.on, Some(proto::wait::On::Signal(_)))
+    }
 }
 
 /// Something that is written before the same code begins anything else.
@@ -41,6 +59,8 @@ struct Note {
 pub(super) enum End {
     /// The lease is over.
     Lost,
+    /// This worker does not get through to the cluster, but another one may.
+    Failed(String),
     /// The cluster does not take what the run does, now or later.
     Refused(String),
 }
@@ -50,20 +70,28 @@ pub(super) struct State {
     entries: HashMap<String, proto::JournalEntry>,
     /// The highest number of an entry.
     last: u32,
+    /// Up to this number the journal was read.
+    pub(super) read_to: u32,
+    /// The cluster may have ended waits before the newest entry.
+    pub(super) is_behind: bool,
+    looks: u32,
     pub(super) names: Names,
     waits: HashMap<String, Open>,
     opened: u64,
-    /// Calls whose entries are there. They hear of them one at a time and in the journal's order, so that a race ends in a
-    /// replay as it did the first time.
-    asked: BTreeMap<(u32, String), Option<Waker>>,
-    turn: Option<String>,
+    pub(super) turns: Turns,
     notes: Vec<Note>,
     /// Keys of the steps whose functions are under way.
     attempts: Vec<String>,
     begun: u64,
     /// Calls of the cluster that are under way.
     pub(super) calls: usize,
+    /// Those of them that write the journal.
+    pub(super) writes: usize,
     pub(super) cleans_up: bool,
+    /// The cluster was told so under this lease.
+    is_clean_up_told: bool,
+    /// The key of some finished entry that the cluster has.
+    stored: Option<String>,
     pub(super) is_cancelled: bool,
     /// The code has heard of the cancel.
     has_raised: bool,
@@ -86,9 +114,66 @@ impl State {
             if !is_open(&entry)
                 && let Some(open) = self.waits.remove(&entry.key)
             {
-                self.asked.insert((entry.number, entry.key.clone()), open.waker);
+                self.turns.ask(entry.number, &entry.key, open.asker);
             }
             self.entries.insert(entry.key.clone(), entry);
+        }
+    }
+
+    /// Takes in the journal's next entries. Their numbers replace those that were guessed.
+    pub(super) fn add_read(&mut self, mut entries: Vec<proto::JournalEntry>) {
+        self.read_to = entries.iter().map(|entry| entry.number).fold(self.read_to, u32::max);
+        entries.retain(|entry| !is_open(entry) || !self.has_ended(&entry.key));
+        self.add_stored(entries);
+        self.turns = std::mem::take(&mut self.turns).renumbered(|key| self.number(key));
+    }
+
+    /// Takes in what the run wrote, unless it was read meanwhile.
+    pub(super) fn add_written(&mut self, mut entries: Vec<proto::JournalEntry>) {
+        entries.retain(|entry| !self.has_ended(&entry.key));
+        self.is_behind |= !entries.is_empty() && self.has_foreign();
+        self.add_stored(entries);
+    }
+
+    fn add_stored(&mut self, entries: Vec<proto::JournalEntry>) {
+        if self.stored.is_none() {
+            self.stored = entries.iter().find(|entry| !is_open(entry)).map(|entry| entry.key.clone());
+        }
+        self.add(entries);
+    }
+
+    /// The key of a finished entry, once, when the run has done something that it would clean up.
+    pub(super) fn take_clean_up(&mut self) -> Option<String> {
+        let key = self.stored.as_ref().filter(|_| self.cleans_up && !self.is_clean_up_told)?.clone();
+        self.is_clean_up_told = true;
+        Some(key)
+    }
+
+    fn has_ended(&self, key: &str) -> bool {
+        self.find(key).is_some_and(|entry| !is_open(entry))
+    }
+
+    /// The place of a key in the order in which the code hears of entries.
+    fn number(&self, key: &str) -> u32 {
+        let entry = self.find(&about(key, ENDED)).or_else(|| self.find(key));
+        entry.filter(|entry| !is_open(entry)).map_or(u32::MAX, |entry| entry.number)
+    }
+
+    /// What is written with an entry that ends a step which is done once, if anything may have come since it began.
+    pub(super) fn end_mark(&self, entry: &proto::JournalEntry) -> Option<proto::JournalEntry> {
+        let began = self.find(&entry.key).filter(|began| is_open(began))?;
+        let is_alone = began.number == self.last && self.calls == 0 && !self.has_foreign();
+        (!is_alone).then(|| proto::JournalEntry { key: about(&entry.key, ENDED), ..Default::default() })
+    }
+
+    /// A key for a look that has no entry yet.
+    pub(super) fn new_look(&mut self) -> String {
+        loop {
+            self.looks += 1;
+            let key = format!("~look#{}", self.looks);
+            if self.find(&key).is_none() {
+                return key;
+            }
         }
     }
 
@@ -108,25 +193,16 @@ impl State {
     }
 
     /// A call asks for the entry of a key, and waits for it if there is none. Whoever has a waker of its own is woken by it.
-    pub(super) fn ask(
-        &mut self,
-        key: &str,
-        expected: Option<&Expected>,
-        waker: Option<Waker>,
-    ) -> Poll<proto::JournalEntry> {
-        match self.entries.get(key).filter(|entry| !is_open(entry)) {
-            Some(entry) if self.turn.as_deref() == Some(key) => {
-                self.turn = None;
-                return Poll::Ready(entry.clone());
+    pub(super) fn ask(&mut self, key: &str, expected: Option<&Expected>, asker: Asker) -> Poll<proto::JournalEntry> {
+        match (self.entries.get(key), expected) {
+            (Some(entry), _) if self.turns.take(key) => return Poll::Ready(entry.clone()),
+            (Some(_), _) => self.turns.ask(self.number(key), key, asker),
+            (None, Some(expected)) => {
+                self.opened += 1;
+                let place = self.waits.get(key).map_or(self.opened, |open| open.place);
+                self.waits.insert(key.to_owned(), Open { expected: expected.clone(), place, asker });
             }
-            Some(entry) => drop(self.asked.insert((entry.number, key.to_owned()), waker)),
-            None => {
-                if let Some(expected) = expected {
-                    self.opened += 1;
-                    let place = self.waits.get(key).map_or(self.opened, |open| open.place);
-                    self.waits.insert(key.to_owned(), Open { expected: expected.clone(), place, waker });
-                }
-            }
+            (None, None) => (),
         }
         Poll::Pending
     }
@@ -134,23 +210,7 @@ impl State {
     /// A call does not ask any more.
     pub(super) fn forget(&mut self, key: &str) {
         self.waits.remove(key);
-        if let Some(entry) = self.entries.get(key) {
-            self.asked.remove(&(entry.number, key.to_owned()));
-        }
-        if self.turn.as_deref() == Some(key) {
-            self.turn = None;
-        }
-    }
-
-    /// Gives the next entry its turn, if none has it. Whoever asked for it is to be polled.
-    pub(super) fn deliver(&mut self) -> bool {
-        if self.turn.is_some() {
-            return false;
-        }
-        let Some(((_, key), waker)) = self.asked.pop_first() else { return false };
-        self.turn = Some(key);
-        waker.inspect(Waker::wake_by_ref);
-        true
+        self.turns.forget(self.number(key), key);
     }
 
     /// Something to write before the code of a step, or of the run itself, begins anything else.
@@ -185,8 +245,8 @@ impl State {
 
     /// Has calls polled that something else than the run polls.
     pub(super) fn wake(&self) {
-        let wakers = self.waits.values().map(|open| &open.waker).chain(self.asked.values());
-        wakers.flatten().for_each(Waker::wake_by_ref);
+        let askers = self.waits.values().map(|open| &open.asker).chain(self.turns.askers());
+        askers.filter_map(|asker| asker.waker.as_ref()).for_each(Waker::wake_by_ref);
     }
 
     /// Whether a call that begins now has the code told of a cancel before.
@@ -215,35 +275,55 @@ impl State {
     /// next, and no step is under way that must not be done twice.
     pub(super) fn is_between_steps(&self) -> bool {
         let is_once = |step: &String| self.entries.get(step).is_some_and(is_open);
-        let is_newest = self.asked.first_key_value().is_some_and(|((number, _), _)| *number == self.last);
-        is_newest && self.notes.is_empty() && !self.attempts.iter().any(is_once)
+        self.turns.next() == Some(self.last) && self.notes.is_empty() && !self.attempts.iter().any(is_once)
     }
 
     /// Whether something else than the run polls its calls.
     pub(super) fn has_strangers(&self) -> bool {
-        self.waits.values().any(|open| open.waker.is_some())
+        self.waits.values().any(|open| open.asker.waker.is_some())
     }
 
     pub(super) fn waits_for_nothing(&self) -> bool {
         self.waits.is_empty()
     }
 
-    /// When the first of the waits ends, or of those that are for a time alone.
-    pub(super) fn next_end(&self, only_times: bool) -> Option<Instant> {
-        let open = self.waits.values().filter(|open| !only_times || open.expected.wait.on.is_none());
-        open.filter_map(|open| open.expected.end).min()
+    /// Whether there is a wait that only the cluster can end: one for a signal or a child.
+    pub(super) fn has_foreign(&self) -> bool {
+        self.waits.values().any(|open| !open.is_timer())
     }
 
-    /// Entries of those that are over. None came in time: JSON null.
+    pub(super) fn waits_for_signal(&self) -> bool {
+        self.waits.values().any(Open::is_signal)
+    }
+
+    /// When the first of the timers ends, or the first of the other waits.
+    pub(super) fn next_end(&self, of_timers: bool) -> Option<Instant> {
+        self.waits.values().filter(|open| open.is_timer() == of_timers).filter_map(|open| open.expected.end).min()
+    }
+
+    /// What a replay needs to go on with the pauses of steps, if another wait may wake the run before their ends.
+    pub(super) fn new_pauses(&self, now: Instant) -> Vec<proto::JournalEntry> {
+        let pauses = self.waits.iter().filter(|(_, open)| open.expected.is_pause && self.waits.len() > 1);
+        let entries = pauses.filter_map(|(key, open)| {
+            let left = crate::job::millis(open.expected.end?.saturating_duration_since(now));
+            let what = Some(What::Value(proto::Payload { data: left.to_string().into(), json: true }));
+            Some(proto::JournalEntry { key: about(key, PAUSED), what, ..Default::default() })
+        });
+        entries.filter(|entry| self.find(&entry.key).is_none()).collect()
+    }
+
+    /// Entries of the timers that are over: JSON null.
     pub(super) fn ended(&self, now: Instant) -> Vec<proto::JournalEntry> {
-        let over = self.waits.iter().filter(|(_, open)| open.expected.end.is_some_and(|end| end <= now));
+        let over =
+            self.waits.iter().filter(|(_, open)| open.is_timer() && open.expected.end.is_some_and(|end| end <= now));
         over.map(|(key, _)| proto::JournalEntry { key: key.clone(), ..Default::default() }).collect()
     }
 
     /// All that the code waits for, as the cluster is told.
     pub(super) fn waits(&self, now: Instant) -> Vec<proto::Wait> {
         let mut open: Vec<_> = self.waits.iter().collect();
-        open.sort_unstable_by_key(|(_, open)| open.place);
+        // A signal that is taken is to win against a timer. Children come last: their ends are noted even if they are left out.
+        open.sort_unstable_by_key(|(_, open)| (!open.is_signal(), !open.is_timer(), open.place));
         let wait = |(key, open): (&String, &Open)| {
             let left = open.expected.end.map(|end| end.saturating_duration_since(now));
             let end = left.map(|left| proto::wait::End::DelayMs(crate::job::millis(left).min(limits::HORIZON_MS_MAX)));
@@ -267,31 +347,37 @@ mod tests {
     }
 
     fn timer() -> Expected {
-        Expected { wait: proto::Wait::default(), end: Some(Instant::now()) }
+        Expected { end: Some(Instant::now()), ..Expected::default() }
     }
 
     #[test]
     fn calls_hear_of_their_entries_in_the_order_of_the_journal() {
         let mut state = State::default();
         state.add([entry("late", 2), entry("early", 1)]);
-        assert!(state.ask("late", None, None).is_pending() && state.ask("early", None, None).is_pending());
-        assert!(state.deliver() && !state.deliver(), "one at a time");
-        assert!(state.ask("late", None, None).is_pending());
-        assert_eq!(state.ask("early", None, None), Poll::Ready(entry("early", 1)));
-        assert!(state.deliver());
+        assert!(
+            state.ask("late", None, Asker::default()).is_pending()
+                && state.ask("early", None, Asker::default()).is_pending()
+        );
+        assert!(state.turns.give() && !state.turns.give(), "one at a time");
+        assert!(state.ask("late", None, Asker::default()).is_pending());
+        assert_eq!(state.ask("early", None, Asker::default()), Poll::Ready(entry("early", 1)));
+        assert!(state.turns.give());
         state.forget("late");
-        assert!(!state.deliver(), "nobody asks any more");
+        assert!(!state.turns.give(), "nobody asks any more");
     }
 
     #[test]
     fn what_comes_ends_the_wait_for_it() {
         let mut state = State::default();
-        assert!(state.ask("a", Some(&timer()), None).is_pending() && state.ask("b", Some(&timer()), None).is_pending());
+        assert!(
+            state.ask("a", Some(&timer()), Asker::default()).is_pending()
+                && state.ask("b", Some(&timer()), Asker::default()).is_pending()
+        );
         assert_eq!(state.waits(Instant::now()).iter().map(|wait| &*wait.key).collect::<Vec<_>>(), ["a", "b"]);
         state.add([entry("a", 0)]);
         assert_eq!(state.ended(Instant::now()), [entry("b", 0)]);
-        assert!(state.deliver());
-        assert_eq!(state.ask("a", Some(&timer()), None), Poll::Ready(entry("a", 1)));
+        assert!(state.turns.give());
+        assert_eq!(state.ask("a", Some(&timer()), Asker::default()), Poll::Ready(entry("a", 1)));
     }
 
     #[test]
@@ -300,7 +386,7 @@ mod tests {
         assert!(!state.computes());
         state.begin("step");
         assert!(state.computes());
-        assert!(state.ask("step/ask", Some(&timer()), None).is_pending());
+        assert!(state.ask("step/ask", Some(&timer()), Asker::default()).is_pending());
         assert!(!state.computes());
         state.begin("other");
         assert!(state.computes());

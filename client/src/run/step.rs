@@ -15,7 +15,8 @@ use tokio::time::Instant;
 
 use super::call::{Call, Place, SCOPE, Scope};
 use super::inner::Inner;
-use super::state::{Expected, is_open};
+use super::key::about;
+use super::state::{Expected, PAUSED, is_open};
 use super::value::failed;
 use crate::Failure;
 
@@ -65,8 +66,8 @@ impl<'a, T> Step<'a, T> {
         self
     }
 
-    /// Never does it twice. If a worker dies meanwhile, nobody knows whether it was done: the step then fails, and
-    /// [`Failure::is_unknown`] is true.
+    /// Never does it twice. If a worker dies meanwhile, or the step around it is retried, nobody knows whether it was done:
+    /// the step then fails, and [`Failure::is_unknown`] is true.
     pub fn once(mut self) -> Self {
         self.options.once = true;
         self
@@ -102,8 +103,10 @@ async fn done<'a, T: Serialize + DeserializeOwned>(
 ) -> Result<T, Failure> {
     let found = run.state.lock().find(&place.key).cloned();
     if found.as_ref().is_none_or(is_open) {
-        if options.once && found.is_some_and(|began| began.lease_token != run.job.lease_token()) {
-            return Err(fail(run, &place, Failure::unknown(&place.key)));
+        if options.once && found.is_some() {
+            // The code may have dropped the step when something else ended, and does so again.
+            run.entry(&place.key).await;
+            return Err(unknown(run, &place));
         }
         let (text, took) = tried(run, &place, work, options).await?;
         let what = Some(run.keep(&place.key, text).await?);
@@ -124,7 +127,7 @@ async fn tried<T: Serialize>(
     mut work: Work<'_, T>,
     options: Options,
 ) -> Result<(Vec<u8>, Duration), Failure> {
-    let (mut retries, mut delays) = (past(run, place, "retry"), past(run, place, "later"));
+    let (mut retries, mut delays) = (past(run, place, "retry").await?, past(run, place, "later").await?);
     loop {
         run.ready(&place.step).await?;
         if options.once {
@@ -196,7 +199,7 @@ async fn begin_once(run: &Inner, place: &Place) -> Result<(), Failure> {
     }])
     .await?;
     let began = run.state.lock().find(&place.key).map(|entry| entry.lease_token);
-    if began == Some(run.job.lease_token()) { Ok(()) } else { Err(fail(run, place, Failure::unknown(&place.key))) }
+    if began == Some(run.job.lease_token()) { Ok(()) } else { Err(unknown(run, place)) }
 }
 
 /// The failure as the code gets it. It is written down if the code goes on, so that a retry of a run that died of it does the
@@ -206,19 +209,26 @@ fn fail(run: &Inner, place: &Place, failure: Failure) -> Failure {
     failure
 }
 
-fn pause_key(place: &Place, kind: &str, number: u32) -> String {
-    format!("{}/~{kind}#{number}", place.key)
+fn unknown(run: &Inner, place: &Place) -> Failure {
+    fail(run, place, Failure::unknown(format!("nobody knows whether {} was done", place.key)))
 }
 
-/// How many pauses of a kind the journal has: the tries before them failed.
-fn past(run: &Inner, place: &Place, kind: &str) -> u32 {
-    let state = run.state.lock();
-    (1..).take_while(|number| state.find(&pause_key(place, kind, *number)).is_some()).last().unwrap_or(0)
+fn pause_key(place: &Place, kind: &str, number: u32) -> String {
+    about(&place.key, &format!("{kind}#{number}"))
+}
+
+/// How many pauses of a kind the journal has: the tries before them failed. It waits for the end of the last one.
+async fn past(run: &Inner, place: &Place, kind: &str) -> Result<u32, Failure> {
+    let find = |key: &str| run.state.lock().find(key).cloned();
+    let ended = (1..).take_while(|number| find(&pause_key(place, kind, *number)).is_some()).last().unwrap_or(0);
+    let Some(left) = find(&about(&pause_key(place, kind, ended + 1), PAUSED)) else { return Ok(ended) };
+    pause(run, place, kind, ended + 1, Duration::from_millis(run.value(left).await?)).await?;
+    Ok(ended + 1)
 }
 
 /// Waits before another try, without a worker if that is long.
 async fn pause(run: &Inner, place: &Place, kind: &str, number: u32, pause: Duration) -> Result<(), Failure> {
-    let expected = Expected { wait: proto::Wait::default(), end: Instant::now().checked_add(pause) };
+    let expected = Expected { wait: proto::Wait::default(), end: Instant::now().checked_add(pause), is_pause: true };
     let entry = run.wait(&pause_key(place, kind, number), expected).await;
     run.value(entry).await
 }

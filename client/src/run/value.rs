@@ -27,11 +27,13 @@ struct Failed {
     code: Option<String>,
     #[serde(default)]
     detail: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    unknown: bool,
 }
 
 /// What the journal keeps of a failure.
 pub(super) fn failed(failure: &Failure) -> What {
-    let failed = Failed { code: None, detail: failure.to_string() };
+    let failed = Failed { code: None, detail: failure.to_string(), unknown: failure.is_unknown() };
     What::Error(serde_json::to_vec(&failed).unwrap_or_default().into())
 }
 
@@ -41,8 +43,9 @@ fn failure(text: &[u8]) -> Failure {
         return Failure::cancelled();
     }
     let failure = match serde_json::from_slice(text) {
-        Ok(Failed { code: Some(code), detail }) => Failure::new(format!("the child is {code}: {detail}")),
-        Ok(Failed { code: None, detail }) => Failure::new(detail),
+        Ok(Failed { code: Some(code), detail, .. }) => Failure::new(format!("the child is {code}: {detail}")),
+        Ok(Failed { unknown: true, detail, .. }) => Failure::unknown(detail),
+        Ok(Failed { detail, .. }) => Failure::new(detail),
         Err(_) => Failure::new(String::from_utf8_lossy(text)),
     };
     failure.dead()
@@ -54,7 +57,9 @@ impl Inner {
         if text.len() <= KEPT_BYTES_MAX {
             return Ok(What::Value(proto::Payload { data: text.into(), json: true }));
         }
-        Ok(What::Artifact(self.exchange.client.store(self.job.project(), self.path(key), text.into()).await?))
+        let text = Bytes::from(text);
+        let store = || self.exchange.client.store(self.job.project(), self.path(key), text.clone());
+        Ok(What::Artifact(self.patiently(store).await?))
     }
 
     /// The path of an artifact that belongs to a key.
@@ -65,7 +70,12 @@ impl Inner {
     /// What a child gave. It keeps a large result as an artifact, and the journal has only the name then.
     pub(super) async fn result<T: DeserializeOwned>(&self, mut entry: proto::JournalEntry) -> Result<T, Failure> {
         if let Some(What::Value(result)) = &mut entry.what {
-            self.exchange.client.make_whole(self.job.project(), false, result).await?;
+            let load = || async {
+                let mut whole = result.clone();
+                self.exchange.client.make_whole(self.job.project(), false, &mut whole).await?;
+                Ok(whole)
+            };
+            *result = self.patiently(load).await?;
         }
         self.value(entry).await
     }
@@ -85,8 +95,12 @@ impl Inner {
         let key = entry.key.clone();
         let mut results: BTreeMap<String, Box<RawValue>> = self.value(entry).await?;
         for result in results.values_mut() {
-            let mut text = Bytes::from(result.get().to_owned());
-            self.exchange.client.make_json_whole(self.job.project(), &mut text).await?;
+            let load = || async {
+                let mut text = Bytes::from(result.get().to_owned());
+                self.exchange.client.make_json_whole(self.job.project(), &mut text).await?;
+                Ok(text)
+            };
+            let text = self.patiently(load).await?;
             *result = serde_json::from_slice(&text).map_err(|error| unreadable(&key, &error))?;
         }
         serde_json::from_slice(&serde_json::to_vec(&results)?).map_err(|error| unreadable(&key, &error))
@@ -99,7 +113,7 @@ impl Inner {
             Some(What::Error(text)) => return Err(failure(&text)),
             Some(What::Value(payload)) => payload,
             Some(What::Artifact(kept)) => {
-                json(self.exchange.client.load(self.job.project(), &kept.path, kept.version).await?)
+                json(self.patiently(|| self.exchange.client.load(self.job.project(), &kept.path, kept.version)).await?)
             }
             Some(What::Began(_) | What::TimedOut(_)) | None => json(Bytes::from_static(b"null")),
         };

@@ -104,7 +104,7 @@ pub(super) fn waited<'a, T: DeserializeOwned + Send + 'a>(
             run.ready(&step).await?;
         }
         let end = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
-        let entry = run.wait(&key, Expected { wait, end }).await;
+        let entry = run.wait(&key, Expected { wait, end, is_pause: false }).await;
         run.signal(entry).await
     };
     Call::new(run, place, work.boxed())

@@ -357,8 +357,8 @@ impl Failure {
     }
 
     /// A step that must not be done twice began, and nobody knows how it ended.
-    pub(crate) fn unknown(step: &str) -> Self {
-        Self { kind: Kind::Unknown, ..Self::new(format!("nobody knows whether {step} was done")).dead() }
+    pub(crate) fn unknown(error: String) -> Self {
+        Self { kind: Kind::Unknown, ..Self::new(error).dead() }
     }
 
     /// What is left of a run's code goes on after its lease.

@@ -11,7 +11,7 @@ use futures_util::future::{join, join_all, try_join_all};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-const DAY: Duration = Duration::from_hours(24);
+pub(crate) const DAY: Duration = Duration::from_hours(24);
 
 /// How often something was done.
 #[derive(Clone, Default)]
@@ -28,7 +28,7 @@ impl Count {
 }
 
 /// Starts a run of a function on a cluster that does nothing else.
-async fn start<A, T, F, R>(function: F, args: &(impl Serialize + ?Sized)) -> (TestCluster, Run)
+pub(crate) async fn start<A, T, F, R>(function: F, args: &(impl Serialize + ?Sized)) -> (TestCluster, Run)
 where
     A: DeserializeOwned + Send + 'static,
     T: Serialize + 'static,
@@ -41,11 +41,11 @@ where
     (cluster, run)
 }
 
-async fn result<T: DeserializeOwned>(run: &Run) -> Result<T, RunError> {
+pub(crate) async fn result<T: DeserializeOwned>(run: &Run) -> Result<T, RunError> {
     within(run.result()).await
 }
 
-async fn keys(cluster: &TestCluster, run: &Run) -> Vec<String> {
+pub(crate) async fn keys(cluster: &TestCluster, run: &Run) -> Vec<String> {
     cluster.client().journal(run.id(), 0).await.unwrap().entries.into_iter().map(|entry| entry.key).collect()
 }
 
@@ -238,6 +238,32 @@ async fn a_cancelled_run_ends_where_it_waits_or_cleans_up() {
 }
 
 #[tokio::test]
+async fn a_cancelled_run_that_never_waited_cleans_up_under_its_next_lease() {
+    let tries = Count::default();
+    let count = tries.clone();
+    let function = move |run: RunContext, (): ()| {
+        let count = count.clone();
+        async move {
+            run.cleans_up();
+            run.step("book", &(), || async { Ok(()) }).await?;
+            tokio::task::yield_now().await;
+            if count.next() == 1 {
+                tokio::time::sleep(DAY).await;
+            }
+            Ok(run.wait_for::<()>("go").await.is_err_and(|failure| failure.is_cancelled()))
+        }
+    };
+    let (cluster, run) = start(function, &()).await;
+    while tries.get() == 0 {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    run.cancel().await.unwrap();
+    let back = bravo_api::proto::Nack { id: run.id().into(), lease_token: 1, release: true, ..Default::default() };
+    assert_eq!(cluster.client().nack(vec![back]).await.unwrap()[0].code, "");
+    assert_eq!(result(&run).await, Ok(true));
+}
+
+#[tokio::test]
 async fn a_cancel_ends_code_that_computes() {
     let function = |run: RunContext, (): ()| async move {
         run.step("long", &(), || async {
@@ -267,7 +293,10 @@ async fn a_step_that_must_not_be_done_twice_is_unknown_after_its_worker_died() {
                 }
                 Ok(())
             };
-            Ok(run.step("pay", &(), pay).once().await.is_err_and(|failure| failure.is_unknown()))
+            let paid = run.step("pay", &(), pay).once().await;
+            // So it is in a replay too.
+            run.sleep(DAY).await?;
+            Ok(paid.is_err_and(|failure| failure.is_unknown()))
         }
     };
     let (_cluster, run) = start(function, &()).await;
