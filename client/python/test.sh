@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Holds the Python library to its style and types, and tests it at nodes of its own. Needs Python 3.10 with venv, and the programs
+# Holds the Python library to its style and types, and tests it at nodes of its own. Needs Python 3.11 with venv, and the programs
 # of a build in BRAVO_BIN, or target/debug. Tools come from PyPI, at the versions below. Arguments go to pytest.
 set -euo pipefail
 cd "$(dirname "$0")"

@@ -209,3 +209,11 @@ async def test_an_ack_goes_with_the_next_lease_call() -> None:
         [{"id": "j0-1", "lease_token": 7, "result": "ann: none"}],
         [],
     ]
+
+
+@pytest.mark.parametrize("status", [408, 429])
+async def test_a_call_is_repeated_if_a_proxy_is_busy(status: int) -> None:
+    with node((status, b"<html>a proxy</html>"), (200, {"results": []})) as server:
+        app = App(server.url)
+        assert await app._client().call("POST", "/api/v1/jobs/ack", '{"acks": []}') == {"results": []}
+        await app.close()

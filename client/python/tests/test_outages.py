@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from bravo_queue import App, ask, emit, sleep
+from bravo_queue import App, BravoError, ask, emit, sleep
+from bravo_queue._client import _refusal
 from bravo_queue._memory.routes import ROUTES
 from bravo_queue._runs import waits
 
@@ -75,3 +76,97 @@ async def test_a_run_is_parked_after_a_step_that_took_hours_beside_a_wait(monkey
 
     async with app.test():
         await main.run()
+
+
+@pytest.mark.parametrize("where", ["arguments", "step"])
+async def test_an_outage_while_a_large_value_is_read_is_no_failure(where: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    app, large = App(), "a" * 1_100_000
+    refuse_once(monkeypatch, r"GET /api/v1/artifacts/(.+)")
+
+    @app.task
+    async def step() -> str:
+        return large
+
+    @app.task(retries=0)
+    async def main(text: str) -> int:
+        try:
+            return len(text or await step())
+        except Exception:
+            return 0
+
+    async with app.test():
+        assert await main.run(large if where == "arguments" else "") == len(large)
+
+
+async def test_a_large_result_of_a_step_with_once_outlasts_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+    app = App()
+    refuse_once(monkeypatch, r"PUT /api/v1/artifacts/(.+)")
+
+    @app.task(once=True)
+    async def step() -> str:
+        return "a" * 300_000
+
+    @app.task
+    async def main() -> int:
+        return len(await step())
+
+    async with app.test():
+        assert await main.run() == 300_000
+
+
+@pytest.mark.parametrize("path", ["journal", "([^/]+)/children"])
+async def test_a_branch_that_waits_out_an_outage_is_not_parked(path: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    app, ends = App(), []
+    refuse_once(monkeypatch, f"POST /api/v1/jobs/{path}")
+    monkeypatch.setattr("bravo_queue._testing._PATIENCE_S", 0)
+
+    @app.task
+    async def step(number: int) -> None:
+        pass
+
+    async def branch() -> None:
+        await step(1)
+        await step.start(2)
+        ends.append("branch")
+
+    @app.task
+    async def main() -> None:
+        await asyncio.gather(ask("publish"), branch())
+
+    async with app.test() as cluster:
+        await main.start()
+        await cluster.sleep("1d")
+        assert ends == ["branch"]
+
+
+@pytest.mark.parametrize("what", ["journal", "park", "ack"])
+@pytest.mark.parametrize(
+    ("status", "body"), [(401, b""), (403, b""), (404, b""), (401, b'{"code":"unauthenticated","detail":"revoked"}')]
+)
+async def test_a_call_that_is_turned_away_costs_an_attempt_at_most(
+    what: str, status: int, body: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    app = App()
+    refuse_once(monkeypatch, f"POST /api/v1/jobs/{what}", _refusal("a proxy", status, body))
+
+    @app.task
+    async def step() -> None: ...
+
+    @app.task(retries=1)
+    async def main() -> None:
+        await step()
+        await sleep("1h")
+
+    async with app.test():
+        await main.run()
+
+
+def refuse_once(monkeypatch: pytest.MonkeyPatch, pattern: str, error: BravoError | None = None) -> None:
+    """The first such call meets the error, or finds no leader, for as long as a client tries."""
+    route = ROUTES[pattern]
+
+    def refuse(*_: Any) -> None:
+        ROUTES[pattern] = route
+        raise error or BravoError("no_leader", "an election")
+
+    monkeypatch.setitem(ROUTES, pattern, refuse)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from bravo_queue import App, ask, sleep
+from bravo_queue import App, RetryLater, Unknown, ask, sleep, wait_for
 from working import asked, working
 
 pytestmark = pytest.mark.anyio
@@ -154,3 +154,141 @@ async def test_what_one_branch_did_is_written_before_another_one_parks_the_run()
     async with app.test():
         await main.run()
     assert calls == ["plain"]
+
+
+@pytest.mark.parametrize("key", ["slow", "s" * 500], ids=["short", "long"])
+@pytest.mark.parametrize("is_real", [False, True])
+async def test_a_step_with_once_ends_at_the_same_place_in_a_replay(server: str, is_real: bool, key: str) -> None:
+    app, began, go, seen = App(server), asyncio.Event(), asyncio.Event(), []
+
+    @app.task(once=True)
+    async def slow() -> None:
+        began.set()
+        await go.wait()
+
+    @app.task
+    async def quick() -> None:
+        await began.wait()
+
+    @app.task
+    async def overtaken() -> None:
+        loser = asyncio.create_task(slow.options(key=key)())
+        await asyncio.wait([loser, asyncio.create_task(quick())], return_when=asyncio.FIRST_COMPLETED)
+        seen.append(loser.done())
+        go.set()
+        await loser
+        if len(seen) == 1:
+            raise RetryLater(0)
+
+    async with working(app) if is_real else app.test():
+        await overtaken.run()
+    assert seen == [False, False]
+
+
+@pytest.mark.parametrize("once", [False, True])
+@pytest.mark.parametrize("is_finished", [False, True])
+async def test_a_step_that_lost_to_a_sleep_loses_in_a_replay(once: bool, is_finished: bool) -> None:
+    app, began, go, seen = App(), asyncio.Event(), asyncio.Event(), []
+
+    @app.task(once=once)
+    async def pay() -> None:
+        began.set()
+        await go.wait()
+
+    @app.task
+    async def main() -> None:
+        paying = asyncio.create_task(pay())
+        await began.wait()
+        await asyncio.wait([paying, asyncio.create_task(sleep(0))], return_when=asyncio.FIRST_COMPLETED)
+        seen.append(paying.done())
+        (go.set if is_finished else paying.cancel)()
+        await asyncio.wait([paying])
+        await sleep("1d")
+
+    async with app.test():
+        await main.run()
+    assert seen == [False, False]
+
+
+async def test_a_caught_unknown_is_the_same_and_at_the_same_place_in_a_replay() -> None:
+    app, began, seen = App(), asyncio.Event(), list[tuple[bool, str]]()
+
+    @app.task(once=True)
+    async def pay() -> None:
+        began.set()
+        await asyncio.Event().wait()
+
+    @app.task
+    async def note(number: int) -> None:
+        await began.wait()
+
+    @app.task
+    async def main() -> None:
+        is_first, paying = not began.is_set(), asyncio.create_task(pay.options(key="pay")())
+        for number in range(3):
+            await note(number)
+        if is_first:
+            paying.cancel()
+            raise RetryLater(0)
+        was_done = paying.done()
+        try:
+            await paying
+        except Unknown as unknown:
+            seen.append((was_done, unknown.step))
+        await sleep("1d")
+
+    async with app.test():
+        await main.run()
+    assert seen == [(False, "pay")] * 2
+
+
+@pytest.mark.parametrize("value", [7, None])
+async def test_a_wait_beside_a_step_times_out_only_if_no_signal_came(value: int | None) -> None:
+    app = App()
+
+    @app.task
+    async def endless() -> None:
+        await asyncio.sleep(3600)
+
+    @app.task
+    async def main() -> Any:
+        work = asyncio.create_task(endless())
+        heard = await wait_for("stop", timeout=0)
+        work.cancel()
+        return heard
+
+    async with app.test():
+        run = await main.options(delay="1h").start()
+        if value is not None:
+            await run.signal("stop", value)
+        assert await run.result() == value
+
+
+@pytest.mark.parametrize(("key", "replay"), [("s", False), ("s", True), ("s" * 500, False)], ids=range(3))
+@pytest.mark.parametrize(("error", "once"), [(RetryLater("1s"), False), (RetryLater("1s"), True), (OSError(), False)])
+async def test_a_step_keeps_its_pause_though_other_waits_wake_the_run(
+    key: str, replay: bool, error: Exception, once: bool
+) -> None:
+    app, times = App(), []
+
+    @app.task(retries=2, once=once)
+    async def step() -> None:
+        times.append(cluster.now)
+        if len(times) < 3:
+            raise error
+
+    @app.task
+    async def tick() -> None: ...
+
+    async def ticks() -> None:
+        for _ in range(12):
+            await tick()
+            await sleep("300ms")
+
+    @app.task
+    async def main() -> None:
+        await asyncio.gather(step.options(key=key)(), ticks())
+
+    async with app.test(replay=replay) as cluster:
+        await main.run()
+    assert 0.8 <= (times[1] - times[0]).total_seconds() <= 1 <= (times[2] - times[1]).total_seconds() <= 2

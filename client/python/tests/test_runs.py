@@ -1,12 +1,13 @@
 """Runs at a real cluster, whose workers die."""
 
+import asyncio
 import signal
 from pathlib import Path
 
 import pytest
 
 import agent
-from bravo_queue import App, sleep
+from bravo_queue import App, Cancelled, RunFailed, sleep
 from program import app as theirs
 from program import trip
 from working import appears, asked, ended, program, working
@@ -59,3 +60,36 @@ async def test_a_run_goes_on_with_another_worker_and_does_no_finished_step_again
         assert await run.result() == ["first", "second", "third"]
     assert [(tmp_path / name).read_text() for name in ("first", "second", "third")] == [first, f"{second}x", "x"]
     await theirs.close()
+
+
+async def test_a_run_that_never_parked_cleans_up_when_it_is_cancelled_between_two_workers(server: str) -> None:
+    app, began, done = App(server), asyncio.Event(), []
+
+    @app.task(queue="tours")
+    async def note(what: str) -> None:
+        done.append(what)
+
+    @app.task(queue="tours")
+    async def travel() -> None:
+        if not began.is_set():
+            began.set()
+            await asyncio.Event().wait()
+
+    @app.task(queue="tours", cleans_up=True)
+    async def tour() -> None:
+        try:
+            await note("booked")
+            await travel()
+            await sleep("1d")
+        except Cancelled:
+            await note("undone")
+            raise
+
+    async with working(app, grace="1ms", lease="5m", concurrency=1):
+        run = await tour.start()
+        await began.wait()
+    await run.cancel()
+    async with working(app, lease="5m"):
+        with pytest.raises(RunFailed, match="cancelled"):
+            await run.result()
+    assert done == ["booked", "undone"]

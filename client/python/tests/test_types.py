@@ -10,7 +10,7 @@ import uuid
 from dataclasses import dataclass, field, replace
 
 import pytest
-from pydantic import BaseModel
+from pydantic import BaseModel, Field
 
 from bravo_queue import App
 from bravo_queue._types import Types
@@ -135,3 +135,18 @@ def test_a_step_that_takes_a_set_has_the_same_key_in_each_process() -> None:
         return subprocess.check_output([sys.executable, "-c", code], env=environment)
 
     assert key("1") == key("2")
+
+
+class Account(BaseModel):
+    credit_limit: int = Field(default=0, alias="creditLimit")
+
+
+async def test_fields_with_an_alias_keep_their_values() -> None:
+    app = App()
+
+    @app.task
+    async def same(account: Account) -> Account:
+        return account
+
+    async with app.test():
+        assert (await same.run(Account(creditLimit=5))).credit_limit == 5

@@ -57,11 +57,12 @@ async def _signal(kind: str, name: str, fields: dict[str, Any], timeout: Duratio
     length = None if timeout is None else seconds(timeout)
 
     async def answer(owner: Any) -> Any:
-        value = await run.outcome(await run.wait(key, f"{kind} {name!r}", fields, length, owner))
-        if not artifacts.is_signal(run.journal.id, value):
-            return value
-        with run.order.loading():
-            return await artifacts.whole(run.exchange.cluster, run.journal.project, value)
+        with run.waits.taking(key, fields):
+            value = await run.outcome(await run.wait(key, f"{kind} {name!r}", fields, length, owner))
+            if not artifacts.is_signal(run.journal.id, value):
+                return value
+            with run.order.loading():
+                return await run.insist(lambda: artifacts.whole(run.exchange.cluster, run.journal.project, value))
 
     return await at_home(run, answer)
 

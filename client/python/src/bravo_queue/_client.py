@@ -5,6 +5,7 @@ import contextlib
 import io
 import itertools
 import json
+import math
 import os
 import random
 import ssl
@@ -20,12 +21,16 @@ import certifi
 from ._cluster import CALL_S, Event
 from ._direct import Direct
 from ._errors import BravoError
-from ._events import Sent, sent
+from ._events import ALIVE, Sent, sent
 
 # Refusals that the same call may not meet again, later or at another node.
 PASSING = frozenset({"rate_limited", "queue_full", "shed", "no_leader", "deadline_exceeded", "internal", "unreachable"})
 # Of these, those that say something of the node that answered.
 _OF_THE_NODE = frozenset({"shed", "no_leader", "deadline_exceeded", "internal", "unreachable"})
+# Those that end when the cluster is back, unlike a limit that is met or data that is damaged.
+OUTAGE = _OF_THE_NODE - {"internal"}
+# What a proxy means by these statuses.
+_OF_A_PROXY = {408: "unreachable", 429: "rate_limited"}
 # Calls that do nothing twice though they come twice. A key would cost the cluster another write.
 _REPEATABLE = frozenset(f"/api/v1/jobs/{what}" for what in ("ack", "extend", "journal", "nack", "park"))
 _TRY_S = 10.0
@@ -63,6 +68,11 @@ def key_of(api_key: str | None) -> str | None:
     if not (key.isascii() and key.isprintable()):
         raise ValueError("the API key has characters that no key has")
     return key or None
+
+
+def is_final(error: BravoError) -> bool:
+    """Whether a call was refused for what was in it, so that another attempt of its job would be refused too."""
+    return error.code in ("payload_too_large", "invalid_argument") and not error._is_turned_away
 
 
 def _tls() -> ssl.SSLContext:
@@ -177,16 +187,19 @@ class Client:
 
     async def events(self, path: str) -> AsyncIterator[Event]:
         """What a stream of events brings, until its `end`. It goes on at the next node where one breaks off."""
-        last, pause, end = "", 0.05, time.monotonic() + CALL_S
+        last, pause, end = "", 0.05, math.inf
         while True:
             at = self._at
             try:
                 async for event in self._stream(self._servers[at] + path, last):
-                    last, pause, end = event.id, 0.05, time.monotonic() + CALL_S
+                    last, pause, end = event.id, 0.05, math.inf
                     if event.kind == "end":
                         return
-                    yield Event(event.kind, event.data)
+                    if event.kind != ALIVE:
+                        yield Event(event.kind, event.data)
             except BravoError as error:
+                # The time counts from the first failure, however long the stream was quiet before it.
+                end = min(end, time.monotonic() + CALL_S)
                 if error.code not in PASSING or time.monotonic() + pause >= end:
                     raise
                 if self._at == at:
@@ -219,12 +232,14 @@ class Client:
         headers = headers | {"x-timeout-ms": str(int(left * 1000) + 1)}
         content = None if body is None else body.encode()
         direct, url = (await self._session()).direct.get(server), server + path
+        # A short lease has no second to spare for a silent node.
+        silent_s = left + (min(left / 4, 1) if path in _REPEATABLE else 1)
         try:
             if direct is not None and path in _REPEATABLE and content is not None and len(content) < _PIECE_BYTES:
-                answer_s = left + 1 + len(content) / _BYTES_S
+                answer_s = silent_s + len(content) / _BYTES_S
                 status, text = await direct.post(path, headers, content, min(_CONNECT_S, left), answer_s)
             else:
-                status, text = await self._request(method, url, content, headers, left)
+                status, text = await self._request(method, url, content, headers, left, silent_s)
             if status < 300:
                 return read(text)
         except (aiohttp.ClientError, asyncio.TimeoutError, OSError, ValueError) as error:
@@ -232,10 +247,10 @@ class Client:
         raise _refusal(url, status, text)
 
     async def _request(
-        self, method: str, url: str, content: bytes | None, headers: dict[str, str], left: float
+        self, method: str, url: str, content: bytes | None, headers: dict[str, str], left: float, silent_s: float
     ) -> tuple[int, bytes]:
-        total = None if content is None else left + 1 + len(content) / _BYTES_S
-        timeout = aiohttp.ClientTimeout(total, sock_connect=min(_CONNECT_S, left), sock_read=left + 1)
+        total = None if content is None else silent_s + len(content) / _BYTES_S
+        timeout = aiohttp.ClientTimeout(total, sock_connect=min(_CONNECT_S, left), sock_read=silent_s)
         # In pieces, a large one does not hold up the event loop.
         data = content if content is None or len(content) < _PIECE_BYTES else io.BytesIO(content)
         http = (await self._session()).http
@@ -251,5 +266,7 @@ def _refusal(url: str, status: int, text: bytes) -> BravoError:
         problem = json.loads(text)
         return BravoError(str(problem["code"]), str(problem["detail"]), problem.get("retry_after_ms"))
     except (ValueError, KeyError, TypeError, AttributeError):
-        code = "unreachable" if status >= 500 else "invalid_argument"
-        return BravoError(code, f"{url} answered {status}, and not as a node of Bravo does")
+        code = "unreachable" if status >= 500 else _OF_A_PROXY.get(status, "invalid_argument")
+        error = BravoError(code, f"{url} answered {status}, and not as a node of Bravo does")
+        error._is_turned_away = status not in (400, 413)
+        return error

@@ -9,10 +9,11 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _artifacts as artifacts
+from ._errors import BravoError
 from ._payload import encoded
 from ._run import Run
 from ._runs.home import at_home
-from ._runs.outside import as_step
+from ._runs.outside import as_step, idempotency_key
 from ._runs.scope import Scope, digest, present
 from ._tracing import traced
 
@@ -61,11 +62,19 @@ async def _enqueue_once(scope: Scope, task: Task[Any, Any, Any], payloads: list[
     """The same as a step. Its idempotency key covers a worker that dies before the step is in the journal."""
     about = json.dumps([task._fields.get("unique_key"), task._fields.get("order_key"), payloads])
     key, journal = scope.key(task._key or f"{task.name}.start:{digest(about)}"), scope.run.journal
-    # A unique key does that by itself.
-    once = None if "unique_key" in task._fields else f"{journal.id}/{digest(key)}"
-    ids: list[str] = await as_step(
-        scope, key, f"the start of {task.name}", lambda: _enqueue(task, payloads, journal.path(key), once)
-    )
+
+    async def start() -> list[str]:
+        # A run key does that by itself, but a unique key only until its job ends.
+        once = None if "unique_while_kept" in task._fields else await idempotency_key(scope, key)
+        try:
+            return await _enqueue(task, payloads, journal.path(key), once)
+        except BravoError as error:
+            if error.code != "idempotency_key_reuse" or "unique_key" not in task._fields:
+                raise
+        # This attempt has other options, such as a computed delay, so only the unique key can find the job.
+        return await _enqueue(task, payloads, journal.path(key))
+
+    ids: list[str] = await as_step(scope, key, f"the start of {task.name}", start)
     return ids
 
 

@@ -12,6 +12,9 @@ class BravoError(Exception):
     says when to come back, where waiting helps.
     """
 
+    _is_turned_away = False
+    """A proxy refused the call, whatever was in it."""
+
     def __init__(self, code: str, detail: str, retry_after_ms: int | None = None) -> None:
         super().__init__(code, detail, retry_after_ms)
         self.code = code
@@ -39,7 +42,7 @@ class StepFailed(BravoError):
 
 
 class Unknown(BravoError):
-    """A step that must not be done twice began under an earlier worker, which never said how it ended."""
+    """A step that must not be done twice began earlier, and was interrupted before it said how it ended."""
 
     def __init__(self, step: str) -> None:
         super().__init__("unknown", f"nobody knows whether step {step} was done")

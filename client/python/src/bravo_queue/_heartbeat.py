@@ -57,11 +57,14 @@ class Heartbeat:
             self._loop.close()
 
     async def _beat(self) -> None:
-        client = self._client()
+        client, clock = self._client(), asyncio.get_running_loop().time
+        next_s = clock() + self._every_s
         while not self._ended.is_set():
             try:
-                await asyncio.wait_for(self._ended.wait(), self._every_s)
+                await asyncio.wait_for(self._ended.wait(), next_s - clock())
             except asyncio.TimeoutError:
+                # After a beat that a silent node held up, the next node is asked at once.
+                next_s = clock() + self._every_s
                 with self._lock:
                     jobs = list(self._jobs.values())
                 for start in range(0, len(jobs), _ITEMS_MAX):
@@ -72,7 +75,7 @@ class Heartbeat:
         leases = [{"id": job.id, "lease_token": job.token, "lease_ms": int(self._lease_s * 1000)} for job in jobs]
         try:
             answer = await client.call(
-                "POST", "/api/v1/jobs/extend", json.dumps({"leases": leases}), call_s=self._lease_s / 2
+                "POST", "/api/v1/jobs/extend", json.dumps({"leases": leases}), call_s=self._lease_s / 3
             )
             for job, result in zip(jobs, answer["results"], strict=True):
                 if (why := _why(result)) is not None:

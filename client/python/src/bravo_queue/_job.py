@@ -8,8 +8,9 @@ from typing import Any
 
 from . import _artifacts as artifacts
 from ._call import Call
-from ._errors import Fail, RetryLater
-from ._payload import unpacked
+from ._client import OUTAGE
+from ._errors import BravoError, Fail, RetryLater
+from ._payload import copied, unpacked
 from ._runs.exchange import Exchange
 from ._runs.execution import CANCELLED, LOST, Execution
 from ._runs.failure import text
@@ -63,7 +64,8 @@ class Job:
             return self.given_back()
         try:
             task = self._task()
-            arguments = task._types.made(*unpacked(await self._payload(), self._leased.get("payload_base64")))
+            payload = await self._payload()
+            call = self._call_of(task, payload)
         except Exception as error:
             return self._failed(error)
         if self._why is not None:
@@ -73,7 +75,9 @@ class Job:
             timer = asyncio.get_running_loop().call_later(task._timeout_s, self.stop, LATE)
         try:
             with within(self._leased["metadata"]):
-                await self._do(task, *arguments)
+                await self._do(task, payload, call)
+        except Exception as error:
+            return self._failed(error)
         finally:
             if timer is not None:
                 timer.cancel()
@@ -84,16 +88,27 @@ class Job:
         if self._exchange is None:
             return payload
         is_task = self._leased.get("workflow_id") is not None
-        return await artifacts.whole(self._exchange.cluster, self._project, payload, is_in_workflow=is_task)
+        try:
+            return await artifacts.whole(self._exchange.cluster, self._project, payload, is_in_workflow=is_task)
+        except BravoError as error:
+            if error.code in OUTAGE:
+                raise RetryLater("1s") from error
+            raise
 
-    async def _do(self, task: Task[Any, Any, Any], args: list[Any], kwargs: dict[str, Any]) -> None:
+    def _call_of(self, task: Task[Any, Any, Any], payload: Any) -> Call:
+        """A run that may begin anew under this lease gets a copy, since its code may change its arguments."""
+        if self._exchange is not None and (self._exchange.replays is not None or self._leased.get("journal")):
+            payload = copied(payload)
+        return Call(task._function, *task._types.made(*unpacked(payload, self._leased.get("payload_base64"))))
+
+    async def _do(self, task: Task[Any, Any, Any], payload: Any, call: Call) -> None:
         """Calls the function to its end; again and again where a test wants a run to begin anew."""
         while True:
-            self._call = Call(task._function, args, kwargs)
+            self._call = call
             if self._exchange is None:
                 self._work = asyncio.ensure_future(self._call.result())
             else:
-                journal = Journal(self._leased, self._exchange) if self._run is None else self._run.journal
+                journal = self._run.journal if self._run else Journal(self._leased, self._exchange, task._cleans_up)
                 self._run = Execution(task.name, journal, self._exchange, self.stop, task._cleans_up)
                 self._work = asyncio.ensure_future(self._run.begin(self._call.result))
             await asyncio.wait([self._work])
@@ -101,6 +116,7 @@ class Job:
                 return
             # The journal has the place where the code heard of a cancel.
             self._why = None
+            call = self._call_of(task, payload)
 
     async def _end(self, task: Task[Any, Any, Any]) -> tuple[str, str] | None:
         assert self._work is not None

@@ -7,7 +7,7 @@ import logging
 from collections.abc import Callable
 from typing import Any
 
-from ._client import PASSING
+from ._client import PASSING, is_final
 from ._cluster import Cluster
 from ._errors import BravoError
 from ._job import Job
@@ -122,6 +122,7 @@ class Outbox:
         log.error("job %s: its end was refused: %s", job.id, error)
         if kind == "acks":
             lease = {"id": job.id, "lease_token": job.token}
-            self.add("nacks", job, json.dumps(lease | {"dead": True, "error": f"the result was refused: {error}"}))
+            nack = {"dead": is_final(error), "error": f"the result was refused: {error}"}
+            self.add("nacks", job, json.dumps(lease | nack))
         else:
             self._confirmed(job)

@@ -34,6 +34,11 @@ def encoded(value: object, what: str) -> str:
     return text
 
 
+def copied(value: Any) -> Any:
+    """A copy of JSON, for code that may change what it is given."""
+    return json.loads(json.dumps(value)) if isinstance(value, dict | list) else value
+
+
 def packed(function: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
     """The payload of a call. TypeError if the function does not take these arguments."""
     bound = inspect.signature(function).bind(*args, **kwargs)

@@ -14,7 +14,7 @@ from ._duration import Duration, milliseconds
 from ._errors import BravoError, RunFailed
 from ._payload import text_of
 from ._runs.home import at_home
-from ._runs.outside import awaited, outside
+from ._runs.outside import awaited, outside, signal_once
 from ._runs.scope import Scope, present
 from ._types import Types
 
@@ -28,7 +28,7 @@ class Emitted(NamedTuple):
     """What a run told those who watch it.
 
     `step` is the step's key, or the task's name for the run's own code. `kind` is `data`, or `reset`: the step begins
-    anew, and what it sent so far does not count. After `missed`, some of it was lost on the way; the result has all.
+    anew, and what it sent so far does not count. After `missed`, some of it may be lost; the result has all.
     """
 
     kind: str
@@ -100,11 +100,12 @@ class Run(Generic[R]):
         """Sends a value to the run's `wait_for`. It is kept until one takes it."""
         path, text = f"/signals/{quote(name, safe='')}", text_of(value, "a signal")
 
-        async def send() -> Any:
+        async def send(key: str | None) -> Any:
             cluster = self._app._cluster()
-            return await cluster.call("POST", self._path + path, await artifacts.kept_signal(cluster, self.id, text))
+            kept = await artifacts.kept_signal(cluster, self.id, text)
+            return await cluster.call("POST", self._path + path, kept, key=key)
 
-        await outside("signal", f"{self.id}{path} {text}", send)
+        await signal_once(f"{self.id}{path} {text}", send)
 
     async def cancel(self) -> None:
         """Ends the run if it waits, and asks its worker to stop if it is under way. One that is over stays as it is."""

@@ -8,26 +8,36 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
+# A program has one handler for a signal, and may have several workers.
+_workers: dict[asyncio.Event, asyncio.AbstractEventLoop] = {}
+_before: dict[int, Any] = {}
+
 
 @contextmanager
 def stopped_by_signals() -> Iterator[asyncio.Event]:
     """The event that the first signal sets. Only the main thread hears of signals."""
     stopped = asyncio.Event()
-    loop = asyncio.get_running_loop()
-    before: dict[int, Any] = {}
-
-    def restore() -> None:
-        while before:
-            signal.signal(*before.popitem())
-
-    def handle(_number: int, _frame: FrameType | None) -> None:
-        restore()
-        loop.call_soon_threadsafe(stopped.set)
-
-    if threading.current_thread() is threading.main_thread():
-        for number in (signal.SIGTERM, signal.SIGINT):
-            before[number] = signal.signal(number, handle) or signal.SIG_DFL
+    if threading.current_thread() is not threading.main_thread():
+        yield stopped
+        return
+    _workers[stopped] = asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        _before.setdefault(number, signal.signal(number, _handle) or signal.SIG_DFL)
     try:
         yield stopped
     finally:
-        restore()
+        del _workers[stopped]
+        if not _workers:
+            _restore()
+
+
+def _restore() -> None:
+    while _before:
+        signal.signal(*_before.popitem())
+
+
+def _handle(_number: int, _frame: FrameType | None) -> None:
+    _restore()
+    for stopped, loop in _workers.items():
+        if not loop.is_closed():
+            loop.call_soon_threadsafe(stopped.set)

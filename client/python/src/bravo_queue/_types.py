@@ -45,7 +45,7 @@ class Types:
 
     def made(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any], dict[str, Any]]:
         """Arguments as the function wants them, of what JSON had. ValueError if they do not fit."""
-        return self._each(args, kwargs, lambda adapter, value: adapter.validate_python(value))
+        return self._each(args, kwargs, _validated)
 
     def canonical(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
         """The same text for the same arguments, by position or by name."""
@@ -70,7 +70,7 @@ class Types:
     def read(self, result: Any) -> Any:
         """The result, of what JSON had."""
         adapter = self._adapters.get("return")
-        return result if adapter is None else adapter.validate_python(result)
+        return result if adapter is None else _validated(adapter, result)
 
     @functools.cached_property
     def _names(self) -> list[str] | None:
@@ -113,6 +113,17 @@ class Types:
             [changed(name, value) for name, value in zip(names, args, strict=False)],
             {name: changed(name if name in self.signature.parameters else more, kwargs[name]) for name in kwargs},
         )
+
+
+def _validated(adapter: Any, value: Any) -> Any:
+    """Fields are written by their names, so they are read by these too, and not by their aliases alone."""
+    return adapter.validate_python(value, **_by_name(type(adapter).validate_python))
+
+
+@functools.cache
+def _by_name(validate: Callable[..., Any]) -> dict[str, bool]:
+    """The option for that, which pydantic has since 2.11."""
+    return {"by_name": True} if "by_name" in inspect.signature(validate).parameters else {}
 
 
 def _in_order(plain: Any, value: Any) -> Any:

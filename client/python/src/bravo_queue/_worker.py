@@ -70,16 +70,25 @@ class Worker:
         log.info("worker %s stops, with %d jobs in hand", self._id, len(self._running))
         for poll in polls:
             poll.cancel()
-        await asyncio.wait(polls)
-        if self._running:
-            await asyncio.wait(self._running, timeout=self._grace_s)
+        try:
+            await asyncio.wait(polls)
+            if self._running:
+                await asyncio.wait(self._running, timeout=self._grace_s)
+        finally:
+            # A cancel cuts the grace short. The heartbeat has to end all the same, or it would keep the leases.
+            try:
+                await self._stop_jobs()
+            finally:
+                self._outbox.sender.cancel()
+                await self._heartbeat.close()
+                await self._exchange.cluster.close()
+
+    async def _stop_jobs(self) -> None:
         for job in self._running.values():
             job.stop(STOPPED)
         if self._running:
             await asyncio.wait(self._running, timeout=_CLEAN_UP_S)
         await self._outbox.close(_CLEAN_UP_S)
-        await self._heartbeat.close()
-        await self._exchange.cluster.close()
 
     async def _poll(self, queue: str) -> None:
         """Takes jobs of one queue while there are free slots. Queues take turns at these."""

@@ -15,7 +15,7 @@ from . import _artifacts as artifacts
 from ._errors import BravoError, RunFailed
 from ._payload import text_of
 from ._runs.home import at_home
-from ._runs.outside import awaited, outside
+from ._runs.outside import awaited, outside, signal_once
 from ._runs.scope import Scope, digest, present
 from ._tracing import started
 
@@ -127,14 +127,14 @@ class WorkflowRun:
         """Sends a value to the task that waits for this signal, or for the approval with this id."""
         path, body = f"{self._path}/signals/{quote(name, safe='')}", text_of(value, "a signal")
 
-        async def send() -> Any:
+        async def send(key: str | None) -> Any:
             cluster, kept = self._app._cluster(), body
             if artifacts.is_large(body):
                 project = (await cluster.call("GET", self._path))["project_id"]
                 kept = await artifacts.kept_members(cluster, project, f"arguments/{uuid.uuid4()}", body)
-            return await cluster.call("POST", path, kept)
+            return await cluster.call("POST", path, kept, key=key)
 
-        await outside("signal", f"{self.id}/{name} {body}", send)
+        await signal_once(f"{self.id}/{name} {body}", send)
 
     async def cancel(self) -> None:
         """Stops the workflow. One that is over stays as it is."""

@@ -83,14 +83,14 @@ class Jobs:
             self.end(job, "dead")
         elif item.get("release"):
             job.max_attempts += 1
-            self.fail(job, pause_ms or 0)
+            self.fail(job, pause_ms or 0, has_lost_worker=True)
         else:
             self.fail(job, min(_BACKOFF_MS * 2 ** (job.attempt - 1), _BACKOFF_MAX_MS) if pause_ms is None else pause_ms)
         return {}
 
-    def fail(self, job: Job, pause_ms: int) -> None:
+    def fail(self, job: Job, pause_ms: int, has_lost_worker: bool = False) -> None:
         """The next attempt comes after a pause, if there is one."""
-        if job.is_cancel_requested:
+        if job.is_cancel_requested and not (has_lost_worker and job.cleans_up and job.attempt < job.max_attempts):
             self.end(job, "cancelled")
         elif job.attempt >= job.max_attempts:
             self.end(job, "dead")
@@ -111,9 +111,9 @@ class Jobs:
 
     def cancel(self, job: Job) -> None:
         """Ends a job that waits, and asks the worker of another one to stop."""
-        if job.state == "leased" or (job.state == "parked" and job.cleans_up):
+        if job.state == "leased" or (job.cleans_up and not job.is_over):
             job.is_cancel_requested = True
-            if job.state == "parked":
+            if job.state in ("parked", "scheduled"):
                 self.wait_until(job, self.now_ms)
         elif not job.is_over:
             self.end(job, "cancelled")
@@ -138,7 +138,8 @@ class Jobs:
         """When something happens by itself."""
         times = [job.run_at_ms for job in self if job.state == "scheduled"]
         times += [job.lease_end_ms for job in self if job.state == "leased"]
-        times += [wait.end_ms for job in self for wait in job.waits.values() if wait.end_ms is not None]
+        parked = [job for job in self if job.state == "parked"]
+        times += [wait.end_ms for job in parked for wait in job.waits.values() if wait.end_ms is not None]
         return min(times, default=None)
 
     def pass_to(self, now_ms: int) -> None:
@@ -148,7 +149,7 @@ class Jobs:
             if job.state == "leased" and job.lease_end_ms <= self.now_ms:
                 job.error = "lease_expired"
                 job.max_attempts += job.has_got_on
-                self.fail(job, 0)
+                self.fail(job, 0, has_lost_worker=True)
             elif job.state == "scheduled" and job.run_at_ms <= self.now_ms:
                 self.wait_until(job, job.run_at_ms)
             elif job.state == "parked":

@@ -40,6 +40,10 @@ def park(jobs: Jobs, item: Json) -> Json:
         return answer
     if any(wait.get("child") and wait["key"] not in job.children for wait in item["waits"]):
         raise BravoError("invalid_argument", "a wait names no child")
+    job.cleans_up = bool(item.get("cleans_up"))
+    there = [job.journal[wait["key"]] for wait in item["waits"] if wait["key"] in job.journal]
+    if finished := [entry for entry in there if "began" not in entry]:
+        return answer | {"entries": finished}
     before, job.waits = job.waits, {}
     for wait in item["waits"]:
         end_ms = jobs.now_ms + wait["delay_ms"] if "delay_ms" in wait else None
@@ -49,7 +53,7 @@ def park(jobs: Jobs, item: Json) -> Json:
         job.waits[wait["key"]] = Wait(wait, end_ms if known is None else known.end_ms)
     if met := _met(jobs, job):
         return answer | {"entries": met}
-    job.state, job.cleans_up = "parked", bool(item.get("cleans_up"))
+    job.state = "parked"
     # Neither a failure nor an attempt.
     job.attempt -= 1
     jobs.changed()

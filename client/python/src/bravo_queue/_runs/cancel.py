@@ -2,7 +2,9 @@
 
 import asyncio
 import itertools
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Mapping
+
+from .journal import PAUSED, Entry
 
 KEY = "~cancelled"
 """The journal's entry that says so: what stands before it was done before the cancel."""
@@ -17,16 +19,19 @@ class Cancel:
     Code that is begun anew goes through what it did before. It hears of a cancel when it is through with that.
     """
 
-    def __init__(self, keys: Iterable[str], tell: Callable[[], None]) -> None:
+    def __init__(self, entries: Mapping[str, Entry], tell: Callable[[], None]) -> None:
         self.is_known = False
         self._tell = tell
-        keys = list(keys)
-        self._is_wanted = KEY in keys
-        self._is_replay = bool(keys)
+        self._is_wanted = KEY in entries
+        self._is_replay = bool(entries)
         self._before: set[str] = set()
-        for key in itertools.takewhile(lambda key: key != KEY, keys):
-            # The steps that it was done in had begun.
-            self._before.update(itertools.accumulate(key.split("/"), "{}/{}".format))
+        for key in itertools.takewhile(lambda key: key != KEY, entries):
+            if not key.endswith(PAUSED):
+                # The steps that it was done in had begun.
+                self._before.update(itertools.accumulate(key.split("/"), "{}/{}".format))
+        if self._is_wanted:
+            # The cancel interrupted these, so the code has to hear of it there, and not get `Unknown`.
+            self._before -= {key for key, entry in entries.items() if "began" in entry}
 
     def wanted(self) -> None:
         """Somebody cancelled the run."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
@@ -40,11 +41,13 @@ class Children:
             await self._run.begin_new(key, owner)
             journal = self._run.journal
             path = journal.path(f"{key}/~arguments")
-            payload = await artifacts.kept(self._run.exchange.cluster, journal.project, path, payload)
-            job = f'{options[:-1]},"payload":{payload}}}'
+            cluster = self._run.exchange.cluster
+            kept = await self._run.insist(lambda: artifacts.kept(cluster, journal.project, path, payload))
+            job = f'{options[:-1]},"payload":{kept}}}'
             detached = ',"detached":true' if is_detached else ""
             try:
-                self._ids[key] = (await self._batch.send(f'{{"key":{json.dumps(key)}{detached},"job":{job}}}'))["id"]
+                answer = self._batch.send(f'{{"key":{json.dumps(key)}{detached},"job":{job}}}')
+                self._ids[key] = (await self._run.calling(answer))["id"]
             except BravoError as error:
                 if error.code in ("lease_lost", "not_found"):
                     self._run.hear({"ok": False, "code": error.code})
@@ -56,11 +59,11 @@ class Children:
         if key not in self._ids:
             await self._run.begin_new(key, owner)
             journal = self._run.journal
-            workflow = await body(journal.project, journal.path(f"{key}/~arguments"))
+            workflow = await self._run.insist(lambda: body(journal.project, journal.path(f"{key}/~arguments")))
             head = json.dumps({"lease_token": journal.token, "key": key, "detached": is_detached})[:-1]
             path = f"/api/v1/jobs/{quote(journal.id, safe='')}/workflows"
             try:
-                answer = await self._run.exchange.insist(path, f'{head},"workflow":{workflow}}}')
+                answer = await self._run.calling(self._run.exchange.insist(path, f'{head},"workflow":{workflow}}}'))
             except BravoError as error:
                 # What is not found here is a template, as a rule, and that is for the code to hear.
                 if error.code == "lease_lost":
@@ -82,14 +85,15 @@ class Children:
         run = self._run
         result = await run.outcome(await self.end(key, label, owner))
         with run.order.loading():
-            return await artifacts.whole(run.exchange.cluster, run.journal.project, result)
+            return await run.insist(lambda: artifacts.whole(run.exchange.cluster, run.journal.project, result))
 
     async def results(self, key: str, owner: Owner) -> dict[str, Any]:
         """What the tasks of a workflow returned, or its failure."""
         run, cluster = self._run, self._run.exchange.cluster
         results = await run.outcome(await self.end(key, key, owner))
         with run.order.loading():
-            return {id: await artifacts.whole_json(cluster, run.journal.project, one) for id, one in results.items()}
+            whole = partial(artifacts.whole_json, cluster, run.journal.project)
+            return {id: await run.insist(partial(whole, one)) for id, one in results.items()}
 
     async def end(self, key: str, label: str, owner: Owner) -> Entry:
         """The entry that the child leaves."""

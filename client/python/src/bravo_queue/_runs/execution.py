@@ -7,13 +7,14 @@ import functools
 import json
 import threading
 import time
-from collections.abc import Callable, Coroutine, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import Any, NoReturn, TypeVar
 
-from .._client import PASSING
+from .._client import OUTAGE, PASSING, is_final
 from .._errors import BravoError, Fail, RetryLater, RunFailed
 from . import cancel, failure
+from .batch import apart
 from .cancel import Cancel
 from .caught import Failures, Owner
 from .children import Children
@@ -21,7 +22,7 @@ from .emitted import Emitted
 from .exchange import Exchange
 from .idle import awaits_all, computes
 from .journal import Entry, Journal
-from .order import NEW, Order
+from .order import NEW, Order, turns
 from .scope import SCOPE, Scope
 from .waits import Waits
 
@@ -30,7 +31,9 @@ T = TypeVar("T")
 CANCELLED, LOST = "cancelled", "lease lost"
 """Why the cluster tells code to stop."""
 
-_FINAL = ("payload_too_large", "invalid_argument")
+_PAUSE_S = 0.5
+# A cancel takes a turn or two of the event loop from a task to those that it waits for.
+_CANCEL_TURNS = 32
 
 
 class Execution:
@@ -46,14 +49,18 @@ class Execution:
         self.is_ended = self.is_dropped = self.is_parked = self.is_repeated = False
         self.problem: Exception | None = None
         """Why the run is dead, if the cluster refused what it did."""
-        self.cancelled = Cancel((), self._tell_cancel)
+        self.cancelled = Cancel({}, self._tell_cancel)
         self._main: asyncio.Task[Any] | None = None
         self._tasks: dict[Any, asyncio.Task[Any] | None] = {}
         self._steps: dict[Any, Scope] = {}
         """Of the tasks that belong to a step, which one."""
         self._threads: set[int] = set()
         self._is_replay = False
+        self._calls = 0
+        self._cancelling: asyncio.Task[None] | None = None
         self.failures = Failures()
+        self.begun_once: set[str] = set()
+        """Attempts of steps with `once`. The lease's token does not tell them from later ones of this execution."""
 
     # Most jobs are no more than one call, and do not pay for the rest.
 
@@ -100,10 +107,15 @@ class Execution:
                 await self.flush_emitted()
             self.compare()
             return result
-        except BaseException:
+        except BaseException as error:
+            has_failed = isinstance(error, Exception) and not self.is_dropped
             # Another attempt will do what its other branches were about to do.
             self._main = None
             self.drop()
+            if has_failed:
+                # Results of plain steps may be noted only, and the next attempt is not to repeat them.
+                with suppress(BravoError):
+                    await self.journal.write_noted()
             raise
         finally:
             self.is_ended = True
@@ -149,9 +161,32 @@ class Execution:
         finally:
             (self._threads.add if was else self._threads.discard)(number)
 
+    async def calling(self, call: Awaitable[T]) -> T:
+        """Awaits a call of the cluster. The run is not parked meanwhile, since the answer would not wake it."""
+        self._calls += 1
+        try:
+            return await call
+        finally:
+            self._calls -= 1
+
+    async def insist(self, call: Callable[[], Awaitable[T]]) -> T:
+        """Stores or loads a value. The code does not hear of an outage, which a replay would not meet again."""
+        while True:
+            try:
+                return await self.calling(call())
+            except BravoError as error:
+                if error.code not in OUTAGE:
+                    raise
+            await self.calling(asyncio.sleep(_PAUSE_S))
+            self.check()
+
+    async def packed(self, key: str, text: str) -> str:
+        """An entry's members for a step's result, given as JSON."""
+        return await self.insist(lambda: self.journal.packed(key, text))
+
     def computes(self) -> bool | None:
         """Whether the code can go on before something comes that it waits for. None if it awaits something unknown."""
-        if self._threads or self.order.is_busy:
+        if self._threads or self._calls or self.order.is_busy:
             return True
         found = [self._computes(task) for task in self._tasks]
         return True if True in found else None if None in found else False
@@ -168,15 +203,16 @@ class Execution:
 
     async def _in_turn(self, entry: Entry) -> Entry:
         """The entry, once the code has got those before it."""
+        if self.journal.announcing is not None:
+            await self.calling(self.journal.announced())
         if len(self._tasks) > 1:
-            await self.order.turn(entry["number"])
+            await self.order.turn(self.journal.place(entry["key"]))
         return entry
 
     async def _found(self, key: str, label: str) -> Entry | None:
         """As `find`, in the order of the journal. What is new waits until the rest of the code has caught up."""
         if self._is_replay and len(self._tasks) > 1:
-            entry = self.journal.entries.get(key)
-            await self.order.turn(NEW if entry is None else entry["number"])
+            await self.order.turn(self.journal.place(key))
         return self.find(key, label)
 
     async def begin_new(self, key: str, owner: Owner) -> None:
@@ -203,6 +239,7 @@ class Execution:
             self.journal.note(cancel.KEY, '"value":true')
         self.stop(CANCELLED)
         self._main.cancel()
+        self._cancelling = apart(turns(_CANCEL_TURNS))
 
     def check(self) -> None:
         """Ends code that goes on although its run was dropped."""
@@ -239,16 +276,19 @@ class Execution:
                 raise failure.read(json.loads(known))
             fields = await work()
         except Exception as error:
+            if self.journal.announcing is not None:
+                # A failure must not overtake the results that are held back.
+                await self.calling(self.journal.announced())
+                await self.order.turn(NEW)
             raise self.failed(key, error, owner) from error.__cause__
         self.failures.forget(key)
-        entry = await self.write(key, f'"took_ms":{int((time.monotonic() - began) * 1000)},{fields}')
+        await self._write(self._end_step(key, f'"took_ms":{int((time.monotonic() - began) * 1000)},{fields}'))
         if self.waits.has_foreign:
-            await self.waits.catch_up()
-            entry = self.journal.entries[key]
+            await self.calling(self.waits.catch_up())
         self.waits.look()
         if self.exchange.replays is not None:
             await self.waits.anew()
-        return await self._in_turn(entry)
+        return await self._in_turn(self.journal.entries[key])
 
     async def wait(self, key: str, label: str, fields: dict[str, Any], seconds: float | None, owner: Owner) -> Entry:
         """Waits for what the cluster will say under this key. A timer has no `fields`."""
@@ -264,12 +304,37 @@ class Execution:
 
     async def ready(self, owner: Owner = None) -> None:
         """Returns when this task or thread may begin something: a replay will know what led to it."""
+        # A cancel that is on its way to this task has to arrive before the task begins anything.
+        while self._cancelling is not None and not self._cancelling.done():
+            await turns(1)
         await self.waits.settled()
         self.check()
-        for key, error in self.failures.caught_by(owner or asyncio.current_task()).items():
-            self.journal.note(key, f'"error":{error}')
+        self._note_caught(owner)
+        await self._write(self.journal.write_noted())
+
+    def _note_caught(self, owner: Owner) -> None:
+        """This task or thread goes on, so the failures that it caught are the results of their steps."""
+        for step, error in self.failures.caught_by(owner or asyncio.current_task()).items():
+            for key, fields in self._ending(step, f'"error":{error}').items():
+                self.journal.note(key, fields)
+
+    async def _end_step(self, key: str, fields: str) -> Mapping[str, Any]:
+        """Writes a step's end after what was noted during it, such as the end of a sleep."""
+        answer = await self.journal.write_noted()
+        if answer is not None and not answer["ok"]:
+            return answer
+        return await self.journal.write(self._ending(key, fields))
+
+    def _ending(self, key: str, fields: str) -> dict[str, str]:
+        # The run and each step around this one have a task that only waits for it.
+        around, scope = 0, SCOPE.get()
+        while scope is not None:
+            around, scope = around + 1, scope.outer
+        return self.journal.ending(key, fields, is_alone=len(self._tasks) == around)
+
+    async def _write(self, writing: Awaitable[Mapping[str, Any] | None]) -> None:
         try:
-            answer = await self.journal.write_noted()
+            answer = await self.calling(writing)
         except BravoError as error:
             self.refuse(error)
         if answer is not None:
@@ -277,10 +342,7 @@ class Execution:
 
     async def write(self, key: str, fields: str) -> Entry:
         """Writes an entry, and gives the one that counts."""
-        try:
-            self.hear(await self.journal.write({key: fields}))
-        except BravoError as error:
-            self.refuse(error)
+        await self._write(self.journal.write({key: fields}))
         return self.journal.entries[key]
 
     def failed(self, key: str, error: Exception, owner: Owner = None) -> Exception:
@@ -294,7 +356,7 @@ class Execution:
             if entry.get("artifact") is None:
                 return await self.journal.value(entry)
             with self.order.loading():
-                return await self.journal.value(entry)
+                return await self.insist(lambda: self.journal.value(entry))
         if "code" in error:
             raise RunFailed(error["code"], error.get("detail") or "it left no error")
         raise failure.read(error)
@@ -315,6 +377,6 @@ class Execution:
         if error.code in PASSING:
             self.problem = RetryLater("1s")
         else:
-            self.problem = Fail(str(error)) if error.code in _FINAL else error
+            self.problem = Fail(str(error)) if is_final(error) else error
         self.drop()
         raise asyncio.CancelledError("the run is over")

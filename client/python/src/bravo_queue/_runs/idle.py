@@ -19,21 +19,32 @@ _LOCKS = {"asyncio.locks", "asyncio.queues"}
 @contextmanager
 def tasks_known(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
     """Lets runs know of the tasks that their code starts in this loop."""
-    before: Any = loop.get_task_factory()
+    known: Any = loop.get_task_factory()
+    factory = known if isinstance(known, _Factory) else _Factory(known)
+    factory.workers += 1
+    loop.set_task_factory(factory)
+    try:
+        yield
+    finally:
+        factory.workers -= 1
+        if not factory.workers:
+            loop.set_task_factory(factory.before)
 
-    def factory(loop: asyncio.AbstractEventLoop, work: Any, **options: Any) -> Any:
-        task = before(loop, work, **options) if before else asyncio.Task(work, loop=loop, **options)
+
+class _Factory:
+    """Makes the tasks of an event loop, until the last of its workers ends."""
+
+    def __init__(self, before: Any) -> None:
+        self.before = before
+        self.workers = 0
+
+    def __call__(self, loop: asyncio.AbstractEventLoop, work: Any, **options: Any) -> Any:
+        task = self.before(loop, work, **options) if self.before else asyncio.Task(work, loop=loop, **options)
         context = options.get("context")
         scope = SCOPE.get() if context is None else context.get(SCOPE)
         if scope is not None and not task.done():
             scope.run.adopt(task, scope)
         return task
-
-    loop.set_task_factory(factory)
-    try:
-        yield
-    finally:
-        loop.set_task_factory(before)
 
 
 def computes(task: asyncio.Task[Any], waits: Container[Any], tasks: Container[Any]) -> bool | None:

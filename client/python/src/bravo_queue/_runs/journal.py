@@ -7,15 +7,27 @@ import base64
 import hashlib
 import json
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 from urllib.parse import quote
 
 from .. import _artifacts as artifacts
+from .._errors import BravoError
+from .._payload import copied
 from .batch import apart
 from .exchange import Exchange
+from .order import NEW
+from .scope import fitted
 
 Entry = dict[str, Any]
 """As the cluster has it: `key`, `number`, and `value`, `value_base64`, `error`, `artifact`, `began` or `timed_out`."""
+
+ENDED = "/~ended"
+"""After a step's key: its place in the order, since the cluster gives an end the number of the step's `began`."""
+PAUSED = "/~paused"
+"""After the key of a pause between a step's attempts: it has begun, and had so many milliseconds left."""
+PASSED = "/~passed"
+"""After the key of a wait that was cancelled: its signal went to another wait."""
 
 # An entry may have 256 KiB, with its key and the rest.
 _VALUE_BYTES_MAX = 200 << 10
@@ -24,7 +36,7 @@ _VALUE_BYTES_MAX = 200 << 10
 class Journal:
     """The journal of a leased job, as far as this worker knows it. It came with the lease."""
 
-    def __init__(self, leased: Mapping[str, Any], exchange: Exchange) -> None:
+    def __init__(self, leased: Mapping[str, Any], exchange: Exchange, cleans_up: bool) -> None:
         self.id: str = leased["id"]
         self.token: int = leased["lease_token"]
         self.entries: dict[str, Entry] = {}
@@ -35,6 +47,9 @@ class Journal:
         self._page: Mapping[str, Any] = leased.get("journal") or {}
         self._unwritten: dict[str, str] = {}
         self._writing: asyncio.Task[Mapping[str, Any]] | None = None
+        self._is_to_announce = cleans_up
+        self.announcing: asyncio.Task[None] | None = None
+        """The call that tells the cluster that the run cleans up, while it is under way. Results wait for it."""
         self._last = 0
         """The highest number of an entry. Those that this worker wrote are guessed until they are read."""
         self._read = 0
@@ -58,8 +73,24 @@ class Journal:
                 return
 
     def _add_page(self, page: Mapping[str, Any]) -> None:
-        self.add(page)
+        # A step may have ended while the page was on its way.
+        self.add({"entries": [one for one in page["entries"] if "began" not in one or one["key"] not in self.entries]})
         self._read = max(self._read, page.get("next") or 0, *(entry["number"] for entry in page["entries"]))
+
+    def place(self, key: str) -> float:
+        """Where a step or a wait ended among the others. NEW if it has not ended."""
+        entry = self.entries.get(key)
+        if entry is None or "began" in entry:
+            return NEW
+        number: int = self.entries.get(fitted(key, ENDED), entry)["number"]
+        return number
+
+    def ending(self, key: str, fields: str, is_alone: bool) -> dict[str, str]:
+        """The entries that end a step: with its place, if anything may have come since it wrote that it began."""
+        entry = self.entries.get(key, {})
+        if "began" not in entry or (is_alone and entry["number"] == self._last):
+            return {key: fields}
+        return {key: fields, fitted(key, ENDED): '"value":null'}
 
     def note(self, key: str, fields: str) -> None:
         """Takes an entry that is written before anything else begins. Entries are the JSON of their members."""
@@ -80,7 +111,27 @@ class Journal:
             for key, fields in entries.items():
                 self._add_own(key, fields)
             self.add(answer)
+            if self._is_to_announce and (finished := [key for key in entries if "began" not in self.entries[key]]):
+                self._is_to_announce, self.announcing = False, apart(self._announce(finished[0]))
+            if answer.get("cancel_requested"):
+                # Waiting after the run has heard of the cancel would raise it in place of this result.
+                await self.announced()
         return answer
+
+    async def _announce(self, key: str) -> None:
+        """Only a park can say that the run cleans up. One that waits for a finished entry does nothing else."""
+        item = {"id": self.id, "lease_token": self.token, "cleans_up": True, "cancel_known": True}
+        try:
+            # A full journal refuses it. The next write or heartbeat tells of a cancel or a lost lease.
+            with suppress(BravoError):
+                await self._exchange.park(json.dumps(item | {"waits": [{"key": key, "delay_ms": 0}]}))
+        finally:
+            self.announcing = None
+
+    async def announced(self) -> None:
+        """Waits for `announcing`, if that is under way."""
+        if self.announcing is not None:
+            await asyncio.shield(self.announcing)
 
     async def write_noted(self) -> Mapping[str, Any] | None:
         """Writes what was noted, if there is any. Those who come meanwhile wait for the same call."""
@@ -95,6 +146,7 @@ class Journal:
         while self._unwritten and answer["ok"]:
             noted = dict(self._unwritten)
             answer = await self.write(noted)
+            await self.announced()
             for key in noted:
                 del self._unwritten[key]
         return answer
@@ -106,8 +158,10 @@ class Journal:
             self._last = max(self._last, entry["number"])
 
     def _add_own(self, key: str, fields: str) -> None:
-        self._last += 1
-        self.entries[key] = json.loads(f'{{"key":{json.dumps(key)},"number":{self._last},{fields}}}')
+        if key not in self.entries:
+            self._last += 1
+        number = self.entries[key]["number"] if key in self.entries else self._last
+        self.entries[key] = json.loads(f'{{"key":{json.dumps(key)},"number":{number},{fields}}}')
 
     async def packed(self, key: str, text: str) -> str:
         """An entry's members for a value, given as JSON. A large value becomes an artifact."""
@@ -125,5 +179,5 @@ class Journal:
         if (raw := entry.get("value_base64")) is not None:
             return base64.b64decode(raw)
         if (artifact := entry.get("artifact")) is None:
-            return entry.get("value")
+            return copied(entry.get("value"))
         return await artifacts.get(self._exchange.cluster, self.project, artifact)

@@ -51,17 +51,17 @@ class Order:
     async def _give(self) -> None:
         try:
             while self._due:
-                await _turns(_ASK_TURNS)
+                await turns(_ASK_TURNS)
                 is_new = self._due[0][0] == NEW
                 if is_new or not self._may_race():
                     while self._due and (self._due[0][0] == NEW) == is_new:
                         self._give_next()
                     continue
                 self._give_next()
-                await _turns(1)
+                await turns(1)
                 while self._loading:
                     await asyncio.wait(self._loading)
-                await _turns(_RACE_TURNS)
+                await turns(_RACE_TURNS)
         finally:
             self.is_busy = False
             self._done()
@@ -72,6 +72,7 @@ class Order:
             future.set_result(None)
 
 
-async def _turns(count: int) -> None:
+async def turns(count: int) -> None:
+    """Lets the event loop go round so often."""
     for _ in range(count):
         await asyncio.sleep(0)

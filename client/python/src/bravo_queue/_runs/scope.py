@@ -46,9 +46,14 @@ class Scope:
         key = f"{self.step}/{name}" if self.step else name
         if count > 1:
             key += f"#{count}"
-        if len(key.encode("utf-8", "surrogatepass")) <= _KEY_BYTES_MAX:
-            return key
-        return f"{key[:40]}…{hashlib.sha256(key.encode('utf-8', 'surrogatepass')).hexdigest()}"
+        return fitted(key)
+
+
+def fitted(key: str, suffix: str = "") -> str:
+    """The key with the suffix. If the journal would not take that, a digest stands for most of the key."""
+    if len((key + suffix).encode("utf-8", "surrogatepass")) <= _KEY_BYTES_MAX:
+        return key + suffix
+    return f"{key[:40]}…{hashlib.sha256(key.encode('utf-8', 'surrogatepass')).hexdigest()}{suffix}"
 
 
 def present() -> Scope | None:

@@ -14,12 +14,14 @@ from typing import TYPE_CHECKING, Any
 
 from .._call import Call
 from .._errors import Fail, RetryLater, Unknown
+from .._payload import copied
 from .._types import Types
 from . import failure
 from .caught import Owner
 from .execution import Execution
 from .home import at_home, from_thread
-from .scope import SCOPE, Scope
+from .journal import PAUSED
+from .scope import SCOPE, Scope, fitted
 
 if TYPE_CHECKING:
     from .._task import Task
@@ -77,7 +79,7 @@ class Step:
         run.check()
         entry = run.find(self._key, self._label)
         if entry is not None and "value" in entry:
-            return work.types.read(entry["value"])
+            return work.types.read(copied(entry["value"]))
         if entry is not None and "error" in entry:
             raise failure.read(entry["error"])
         if work.is_once:
@@ -97,11 +99,12 @@ class Step:
     async def _done(self) -> str:
         """Calls the function, and gives the members of the entry."""
         run, types = self._run, self._work.types
+        await self._resume_pause()
         if not self._work.is_once:
-            return await run.journal.packed(self._key, types.written(await self._tried()))
+            return await run.packed(self._key, types.written(await self._tried()))
         await self._begin_once()
         try:
-            return await run.journal.packed(self._key, types.written(await self._tried()))
+            return await run.packed(self._key, types.written(await self._tried()))
         except Exception as error:
             # It is not done again, so its failure is for good.
             return f'"error":{failure.written(error)}'
@@ -109,9 +112,11 @@ class Step:
     async def _begin_once(self) -> None:
         """Writes that an attempt begins. Only one that said that it did nothing, by RetryLater, has a successor."""
         run, count = self._run, self._pauses("declined")
-        entry = await run.write(f"{self._key}/~began#{count}" if count else self._key, '"began":true')
-        if entry.get("lease_token", run.journal.token) != run.journal.token:
+        key = self._key_of("began", count) if count else self._key
+        entry = await run.write(key, '"began":true')
+        if key in run.begun_once or entry.get("lease_token", run.journal.token) != run.journal.token:
             raise Unknown(self._key)
+        run.begun_once.add(key)
 
     async def _tried(self) -> Any:
         """The function's result, after as many attempts as the task has. Pauses between them are waits of the run."""
@@ -123,8 +128,8 @@ class Step:
             except RetryLater as later:
                 laters += 1
                 if work.is_once:
-                    await run.write(f"{self._key}/~declined#{self._pauses('declined') + 1}", '"value":null')
-                await run.sleep(f"{self._key}/~later#{laters}", later._pause_ms / 1000)
+                    await run.write(self._key_of("declined", self._pauses("declined") + 1), '"value":null')
+                await self._pause(self._key_of("later", laters), later._pause_ms / 1000)
                 if work.is_once:
                     await self._begin_once()
             except Exception as error:
@@ -132,12 +137,26 @@ class Step:
                 if work.is_once or work.is_final(error) or failures > work.retries:
                     raise
                 pause_s = min(_PAUSE_S * 2 ** (failures - 1), _PAUSE_MAX_S)
-                await run.sleep(f"{self._key}/~retry#{failures}", pause_s * random.uniform(0.8, 1))
+                await self._pause(self._key_of("retry", failures), pause_s * random.uniform(0.8, 1))
+
+    async def _pause(self, key: str, seconds: float) -> None:
+        self._run.waits.pauses.add(key)
+        await self._run.sleep(key, seconds)
+
+    async def _resume_pause(self) -> None:
+        """Waits out a pause during which something else woke the run. The cluster still has its first end."""
+        for kind in ("retry", "later"):
+            key = self._key_of(kind, self._pauses(kind) + 1)
+            if (paused := self._run.journal.entries.get(fitted(key, PAUSED))) is not None:
+                await self._pause(key, paused["value"] / 1000)
+
+    def _key_of(self, kind: str, count: int) -> str:
+        return fitted(self._key, f"/~{kind}#{count}")
 
     def _pauses(self, kind: str) -> int:
         """How many of them earlier executions were in."""
         count = 0
-        while self._run.look_up(f"{self._key}/~{kind}#{count + 1}", f"{self._label}, {kind}") is not None:
+        while self._run.look_up(self._key_of(kind, count + 1), f"{self._label}, {kind}") is not None:
             count += 1
         return count
 

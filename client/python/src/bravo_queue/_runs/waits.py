@@ -9,14 +9,16 @@ import json
 import logging
 import math
 import time
+from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from .._errors import BravoError
 from .batch import apart
 from .idle import has_timeout
-from .journal import Entry
-from .scope import SCOPE, Scope
+from .journal import PASSED, PAUSED, Entry
+from .scope import SCOPE, Scope, fitted
 
 if TYPE_CHECKING:
     from .execution import Execution
@@ -64,14 +66,52 @@ class Waits:
         self._is_repeated = False
         self._unknown_since: float | None = None
         self._began = self._looked = time.monotonic()
+        self._cancelled: dict[str, dict[str, Any]] = {}
+        """Waits that may have taken a signal which the code never got."""
+        self._is_polling = False
+        """The code cancels its waits for signals, so none of them may last until a look."""
         self.futures: set[asyncio.Future[Any]] = set()
         """What only this class completes."""
+        self.pauses: set[str] = set()
+        """The keys of timers that are pauses between the attempts of a step."""
 
     async def wait(self, key: str, fields: dict[str, Any], seconds: float | None) -> Entry:
         """The entry that ends a wait: a timer has no `fields`, and others may have no end."""
         future: asyncio.Future[Entry] = self._run.loop.create_future()
         self._open[key] = _Wait(future, fields, None if seconds is None else self._run.exchange.clock() + seconds)
+        self._pass_on()
         return await self._held(future, key)
+
+    @contextlib.contextmanager
+    def taking(self, key: str, fields: dict[str, Any]) -> Iterator[None]:
+        """Meanwhile a signal is on its way to the code. A cancel leaves it to the next wait, unless it is an answer."""
+        self._cancelled.pop(key, None)
+        try:
+            yield
+        except asyncio.CancelledError:
+            if "question" not in fields:
+                self._cancelled[key], self._is_polling = fields, True
+                self._pass_on()
+            raise
+
+    def _pass_on(self) -> None:
+        """Gives the signals of cancelled waits to open ones, unless the cluster may be ending either just now."""
+        if self._parking is not None or self._run.is_dropped:
+            return
+        journal = self._run.journal
+        for old, fields in list(self._cancelled.items()):
+            if "value" not in journal.entries.get(old, {}) or fitted(old, PASSED) in journal.entries:
+                del self._cancelled[old]
+                continue
+            for key, wait in self._open.items():
+                if wait.fields == fields and key not in journal.entries and not wait.future.done():
+                    # Escapes and spaces could make it larger than an entry may be.
+                    text = json.dumps(journal.entries[old]["value"], ensure_ascii=False, separators=(",", ":"))
+                    journal.note(key, f'"value":{text.encode(errors="backslashreplace").decode()}')
+                    journal.note(fitted(old, PASSED), '"value":null')
+                    # A look is due, which brings the entry with its place in the order.
+                    wait.end = self._run.exchange.clock()
+                    break
 
     @property
     def has_foreign(self) -> bool:
@@ -127,7 +167,9 @@ class Waits:
     async def _watched(self) -> None:
         """Parks the run whenever nothing of it computes, as long as it waits for something."""
         quiet = turns = 0
-        pause_s, self._looked = _PAUSE_S, time.monotonic()
+        pause_s = _PAUSE_S
+        if not self._is_polling:
+            self._looked = time.monotonic()
         while self.futures and not self._run.is_dropped:
             quiet = quiet + 1 if self._is_quiet() else 0
             if quiet > _QUIET_TURNS:
@@ -173,6 +215,7 @@ class Waits:
         if self._run.problem is not None:
             return
         if self._is_repeated:
+            self._note_pauses()
             self._run.is_repeated = True
             self._run.journal.failed = self._run.failures.known()
             self._run.drop()
@@ -195,10 +238,16 @@ class Waits:
             await run.flush_emitted()
             if (written := await run.journal.write_noted()) is not None:
                 run.hear(written)
+            if run.is_ended:
+                # The code has returned and left these open. A park could overtake its result.
+                run.drop()
             now = run.exchange.clock()
-            waits = [wait.item(key, now) for key, wait in itertools.islice(self._open.items(), _WAITS_MAX)]
+            waits = [wait.item(key, now) for key, wait in self._told().items()]
             # The code may have gone on meanwhile, as it does after a cancel.
             if not waits or run.is_dropped or not (is_look or self._is_quiet()):
+                return
+            if not is_look and len(waits) > 1 and self._note_pauses():
+                # The next round writes them, and parks.
                 return
             if is_look:
                 keys = map("~look#{}".format, itertools.count(1))
@@ -226,6 +275,24 @@ class Waits:
         finally:
             self._parking.set_result(None)
             self._parking, self._looked = None, time.monotonic()
+            self._pass_on()
+
+    def _told(self) -> dict[str, _Wait]:
+        """As many waits as the cluster takes. Those of the commonest kind that end last are left for later."""
+        if len(self._open) <= _WAITS_MAX:
+            return self._open
+        kinds = Counter(tuple(wait.fields) for wait in self._open.values())
+        ranked = sorted(self._open.values(), key=lambda wait: (kinds[tuple(wait.fields)], wait.end or math.inf))
+        told = set(ranked[:_WAITS_MAX])
+        return {key: wait for key, wait in self._open.items() if wait in told}
+
+    def _note_pauses(self) -> bool:
+        """Notes the open pauses, so that a replay does not call their steps early. False if none is new."""
+        journal, now = self._run.journal, self._run.exchange.clock()
+        new = [key for key in self._open if key in self.pauses and fitted(key, PAUSED) not in journal.entries]
+        for key in new:
+            journal.note_value(fitted(key, PAUSED), str(self._open[key].item(key, now)["delay_ms"]))
+        return bool(new)
 
     def _settle(self) -> None:
         """Ends the waits that the journal has an entry for."""

@@ -1,0 +1,128 @@
+"""A run hears of its signals and timers, however busy it is and however many waits it has."""
+
+import asyncio
+import functools
+import uuid
+from typing import Any
+
+import pytest
+
+from bravo_queue import App, RetryLater, sleep, wait_for
+from bravo_queue._job import Job
+from bravo_queue._runs.exchange import Exchange
+from bravo_queue._runs.order import turns
+from working import working
+
+pytestmark = pytest.mark.anyio
+
+
+@pytest.mark.parametrize("is_busy", [False, True])
+@pytest.mark.parametrize("is_interrupted", [False, True])
+async def test_the_signal_of_a_cancelled_wait_goes_to_the_next_one(
+    server: str, is_busy: bool, is_interrupted: bool
+) -> None:
+    app, sent, winners, heard = App(server), asyncio.Event(), [], []
+
+    @app.task(queue=uuid.uuid4().hex)
+    async def endless() -> None:
+        await asyncio.Event().wait()
+
+    @app.task(queue=uuid.uuid4().hex, retries=0)
+    async def main() -> None:
+        await sent.wait()
+        work = asyncio.create_task(endless() if is_busy else asyncio.sleep(0))
+        timer, stop = asyncio.create_task(sleep(0)), asyncio.create_task(wait_for("stop"))
+        await asyncio.wait([timer, stop], return_when=asyncio.FIRST_COMPLETED)
+        winners.append("timer" if stop.cancel() else "signal")
+        if is_interrupted and len(winners) == 1:
+            work.cancel()
+            raise RetryLater(0)
+        heard.append([await wait_for("stop", timeout=0) for _ in range(2)])
+        work.cancel()
+        if len(heard) == 1:
+            raise RetryLater(0)
+        assert await wait_for("stop", timeout=0) == 3
+
+    async with working(app):
+        run = await main.start()
+        for value in ("é", 2, 3, 4):
+            await run.signal("stop", value)
+        sent.set()
+        await run.result()
+    assert (set(winners), heard) == ({"timer"}, [["é", 2]] * 2)
+
+
+@pytest.mark.parametrize("is_real", [False, True])
+@pytest.mark.parametrize("has_gaps", [False, True])
+async def test_a_loop_of_quick_steps_hears_of_a_signal(
+    server: str, is_real: bool, has_gaps: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("bravo_queue._worker.Exchange", functools.partial(Exchange, look_s=0.2))
+    app, sent = App(server), asyncio.Event()
+
+    @app.task(queue=uuid.uuid4().hex)
+    async def quick() -> None:
+        await turns(0 if is_real else 10)
+
+    @app.task(queue=uuid.uuid4().hex)
+    async def main() -> Any:
+        await sent.wait()
+        for _ in range(3000):
+            work, stop = asyncio.create_task(quick()), asyncio.create_task(wait_for("stop"))
+            await asyncio.wait([work, stop], return_when=asyncio.FIRST_COMPLETED)
+            if not stop.cancel():
+                await work
+                return stop.result()
+            if has_gaps:
+                await quick()
+        return None
+
+    async with working(app) if is_real else app.test():
+        run = await main.start()
+        await run.signal("stop", 7)
+        sent.set()
+        assert await run.result() == 7
+
+
+async def test_more_children_than_the_cluster_takes_hide_no_other_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("bravo_queue._runs.waits._WAITS_MAX", 5)
+    app, heard = App(), []
+
+    @app.task
+    async def child(number: int) -> int:
+        return number
+
+    async def beside() -> None:
+        for _ in range(3):
+            await sleep("1m")
+        heard.append(await wait_for("go"))
+
+    @app.task
+    async def main() -> Any:
+        return await asyncio.gather(*(child.options(delay="1d").run(number) for number in range(6)), beside())
+
+    async with app.test() as cluster:
+        run = await main.start()
+        await run.signal("go", 7)
+        await cluster.sleep("1h")
+        assert heard == [7]
+        assert await run.result() == [*range(6), None]
+
+
+async def test_a_wait_that_is_left_open_does_not_park_a_run_that_has_returned(monkeypatch: pytest.MonkeyPatch) -> None:
+    app, left, done = App(), list[asyncio.Task[Any]](), Job._done
+
+    async def late(*arguments: Any) -> Any:
+        await asyncio.wait(left)
+        return await done(*arguments)
+
+    monkeypatch.setattr(Job, "_done", late)
+
+    @app.task
+    async def main() -> int:
+        left.append(asyncio.create_task(wait_for("stop")))
+        await asyncio.sleep(0)
+        return 7
+
+    async with app.test():
+        assert await main.run() == 7
