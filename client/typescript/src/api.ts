@@ -194,6 +194,16 @@ const REPEATED = new Set([
     "queue_full",
 ]);
 
+/** Whether the error ends when the cluster is back, unlike a limit that is met or data that is damaged. */
+export function isOutage(error: unknown): boolean {
+    return (
+        error instanceof BravoError && ["unreachable", "no_leader", "deadline_exceeded", "shed"].includes(error.code)
+    );
+}
+
+/** A proxy did not let the call through, which says nothing about its body. */
+export class NotForwarded extends BravoError {}
+
 /** The server's problem; what is not Bravo's, such as a proxy's page, counts by its status. */
 function refusal(status: number, text: string): BravoError {
     try {
@@ -204,6 +214,7 @@ function refusal(status: number, text: string): BravoError {
     } catch {
         // No JSON.
     }
-    const code = status >= 500 ? "unreachable" : status === 429 ? "rate_limited" : "invalid_argument";
-    return new BravoError(code, `the answer was HTTP ${status}: ${text.slice(0, 200)}`);
+    const code = status >= 500 || status === 408 ? "unreachable" : status === 429 ? "rate_limited" : "invalid_argument";
+    const kind = [401, 403, 404].includes(status) ? NotForwarded : BravoError;
+    return new kind(code, `the answer was HTTP ${status}: ${text.slice(0, 200)}`);
 }

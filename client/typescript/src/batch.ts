@@ -10,7 +10,7 @@ export interface Limits<T> {
 
 /** Gathers what is asked for while a call is under way, or in one moment, into one call. */
 export class Batch<T, R> {
-    readonly #waiting: { item: T; resolve: (result: R) => void; reject: (error: unknown) => void }[] = [];
+    readonly #waiting: { item: T; size: number; resolve: (result: R) => void; reject: (error: unknown) => void }[] = [];
     #calls = 0;
 
     /** The call gives a result for each item, in order. */
@@ -20,8 +20,10 @@ export class Batch<T, R> {
     ) {}
 
     async add(item: T): Promise<R> {
+        // It is measured here, so that an error in that reaches the caller.
+        const size = this.limits.size?.(item) ?? 0;
         return await new Promise<R>((resolve, reject) => {
-            this.#waiting.push({ item, resolve, reject });
+            this.#waiting.push({ item, size, resolve, reject });
             if (this.#waiting.length === 1) setImmediate(() => void this.#next());
         });
     }
@@ -45,10 +47,10 @@ export class Batch<T, R> {
 
     /** How many of those that wait go into one call. */
     #fitting(): number {
-        const { items, bytes = Infinity, size = () => 0 } = this.limits;
+        const { items, bytes = Infinity } = this.limits;
         let [count, sum] = [0, 0];
-        for (const { item } of this.#waiting.slice(0, items)) {
-            sum += size(item);
+        for (const { size } of this.#waiting.slice(0, items)) {
+            sum += size;
             if (count > 0 && sum > bytes) break;
             count += 1;
         }

@@ -167,7 +167,7 @@ export interface Cluster {
     cancel(id: string, kind?: Kind): Promise<void>;
     /** Puts a job back that is over; from a key on, its journal is forgotten. */
     retry(id: string, from?: string): Promise<void>;
-    signal(id: string, name: string, value: unknown, kind?: Kind): Promise<void>;
+    signal(id: string, name: string, value: unknown, kind?: Kind, idempotencyKey?: string): Promise<void>;
     /** A link to the page of a run's question, or without a name to its stream. */
     link(id: string, question: string | undefined, ttlMs: number | undefined): Promise<Signed>;
     /** The oldest questions that are open, up to 1,000. */

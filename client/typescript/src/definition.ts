@@ -38,6 +38,8 @@ export interface Definition {
     retries: number;
     once?: boolean | undefined;
     cleansUp?: boolean | undefined;
+    /** A try may be repeated at any time: during a pause, and after the journal says that it began. */
+    isRepeatable?: boolean;
     /** Whether the function is known to give a promise. */
     isAsync: boolean;
     call: (...args: unknown[]) => unknown;

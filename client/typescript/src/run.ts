@@ -5,7 +5,7 @@ import { type Duration, milliseconds } from "./duration.js";
 import { RunFailed } from "./errors.js";
 import { running } from "./execution/context.js";
 import { projectOf } from "./execution/outcome.js";
-import { awaited, outside } from "./execution/outside.js";
+import { awaited, outside, sendOnce } from "./execution/outside.js";
 import { forSignal, whole } from "./large.js";
 
 /** A URL that works without an API key. */
@@ -49,8 +49,8 @@ export class Run<R> {
         const scope = running.getStore();
         if (this.#parent !== undefined && scope?.execution.job.id === this.#parent.id) {
             const result = await scope.wait({ key: this.#parent.key, child: true });
-            const { job, activity } = scope.execution;
-            return this.#read(await activity.during(() => whole(this.#cluster, projectOf(job), result))) as R;
+            const { job, holder } = scope.execution;
+            return this.#read(await holder.load(() => whole(this.#cluster, projectOf(job), result))) as R;
         }
         const job = await awaited("run.result", this.id, {
             look: () => this.#cluster.look(this.id),
@@ -88,8 +88,8 @@ export class Run<R> {
 
     /** Sends something to the run, which waits for a signal of this name, now or later. */
     async signal(name: string, value: unknown = null): Promise<void> {
-        await outside("run.signal", [this.id, name, value], async () => {
-            await this.#cluster.signal(this.id, name, await forSignal(this.#cluster, this.id, value));
+        await sendOnce("run.signal", [this.id, name, value], async (key) => {
+            await this.#cluster.signal(this.id, name, await forSignal(this.#cluster, this.id, value), "jobs", key);
         });
     }
 

@@ -1,7 +1,6 @@
 /** What the code of a run waits for, besides other tasks. No worker is held meanwhile. */
 
 import { randomUUID } from "node:crypto";
-import { setTimeout as pause } from "node:timers/promises";
 
 import { type Duration, milliseconds } from "./duration.js";
 import { Fail } from "./errors.js";
@@ -9,6 +8,7 @@ import { running } from "./execution/context.js";
 import { digest } from "./execution/key.js";
 import { checked, jsonSchema, type OutputOf, type Schema } from "./schema.js";
 import { testing } from "./testing/context.js";
+import { after } from "./timer.js";
 
 /** How something is waited for. */
 export interface WaitOptions {
@@ -45,7 +45,7 @@ export async function sleep(duration: Duration): Promise<void> {
     const ms = milliseconds(duration);
     const scope = running.getStore();
     if (scope !== undefined) await scope.wait({ key: scope.next(`sleep:${duration}`) }, ms);
-    else await (testing.getStore()?.cluster.sleep(ms) ?? pause(ms));
+    else await (testing.getStore()?.cluster.sleep(ms) ?? new Promise<void>((over) => after(ms, over)));
 }
 
 /**

@@ -7,7 +7,7 @@ import { RunFailed } from "./errors.js";
 import { running } from "./execution/context.js";
 import { digest, keyOf } from "./execution/key.js";
 import { projectOf } from "./execution/outcome.js";
-import { awaited, outside } from "./execution/outside.js";
+import { awaited, outside, sendOnce } from "./execution/outside.js";
 import type { Scope } from "./execution/scope.js";
 import { forWorkflow, wholeJson } from "./large.js";
 import type { Parent } from "./run.js";
@@ -74,12 +74,12 @@ export class Workflow<R = Results> {
 
     async #child(scope: Scope, key: string, input: unknown, detached: boolean): Promise<string> {
         await scope.ready();
-        const { cluster, job, activity } = scope.execution;
+        const { cluster, job, holder } = scope.execution;
         const folder = `runs/${job.id}/${digest(key)}-arguments`;
-        const kept = await activity.during(() => forWorkflow(cluster, () => projectOf(job), folder, input));
+        const kept = await holder.transfer(() => forWorkflow(cluster, () => projectOf(job), folder, input));
         // The project is always the run's.
         const workflow = { ...this.#fields, project_id: undefined, input: kept };
-        return await scope.execution.holder.workflow({ key, detached, workflow });
+        return await holder.workflow({ key, detached, workflow });
     }
 }
 
@@ -119,9 +119,9 @@ export class WorkflowRun<R = Results> {
     /** Sends a value to the task that waits for this signal, or for the approval with this id. */
     async signal(name: string, value: unknown = null): Promise<void> {
         const project = (): Promise<string> => this.#cluster.project(this.id, "workflows");
-        await outside("workflow.signal", [this.id, name, value], async () => {
+        await sendOnce("workflow.signal", [this.id, name, value], async (key) => {
             const kept = await forWorkflow(this.#cluster, project, `arguments/${randomUUID()}`, value);
-            await this.#cluster.signal(this.id, name, kept, "workflows");
+            await this.#cluster.signal(this.id, name, kept, "workflows", key);
         });
     }
 
@@ -139,8 +139,8 @@ function parentScope(): Scope | undefined {
 
 /** The results that a run's journal has of its child. */
 async function wholes({ execution }: Scope, results: unknown): Promise<Results> {
-    const { cluster, job, activity } = execution;
-    return await activity.during(() => loaded(cluster, projectOf(job), results as Results));
+    const { cluster, job, holder } = execution;
+    return await holder.load(() => loaded(cluster, projectOf(job), results as Results));
 }
 
 /** The results themselves, also those that are artifacts. */

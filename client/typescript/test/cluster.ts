@@ -31,6 +31,12 @@ export async function dev(): Promise<Node> {
     return await ready(port, data, ["dev", "--port", String(port), "--data-dir", join(data, "data")]);
 }
 
+/** The keys on the first page of a run's journal. */
+export async function journalKeys({ url }: Node, id: string): Promise<string[]> {
+    const page = (await (await fetch(`${url}/api/v1/jobs/${id}/journal`)).json()) as { entries: { key: string }[] };
+    return page.entries.map(({ key }) => key);
+}
+
 /** A new folder, which is removed when this process ends. */
 export function folder(): string {
     const path = mkdtempSync(join(tmpdir(), "bravo-"));

@@ -6,7 +6,9 @@ import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { dev, ended, folder, worker } from "./cluster.js";
+import { App } from "../src/index.js";
+import { dev, ended, folder, worker, working } from "./cluster.js";
+import { gate } from "./gate.js";
 import { type Call, Player } from "./player.js";
 import { scripts } from "./scripts.js";
 
@@ -35,7 +37,7 @@ describe("a node answers as the scripts say", { concurrency: 4 }, () => {
 
 test("an agent of six steps asks a person, and has 20 parts written elsewhere", async (context) => {
     const stop = new AbortController();
-    const working = app.work({ signal: stop.signal, concurrency: 20 });
+    const work = app.work({ signal: stop.signal, concurrency: 20 });
     try {
         const began = performance.now();
         const run = await report.start("tea");
@@ -44,7 +46,7 @@ test("an agent of six steps asks a person, and has 20 parts written elsewhere", 
         context.diagnostic(`${Math.round(performance.now() - began)} ms`);
     } finally {
         stop.abort();
-        await working;
+        await work;
     }
 });
 
@@ -57,4 +59,31 @@ test("the run of a killed worker goes on with another one, after the last step t
     const { child } = worker("journey");
     assert.deepEqual(await run.result(), [holder.child.pid, child.pid]);
     await ended(child, "SIGTERM");
+});
+
+test("a run that never parked cleans up when it is cancelled between two workers", async () => {
+    const [app, began, done] = [new App(), gate(), [] as string[]];
+    const options = { grace: "1ms", lease: "5m", concurrency: 1 } as const;
+    let isFirstWorker = true;
+    const note = app.task("note", async (what: string) => Promise.resolve(done.push(what)), { queue: "tours" });
+    const travelling = async (): Promise<void> => {
+        began.open();
+        if (isFirstWorker) await gate().opened;
+    };
+    const travel = app.task("travel", travelling, { queue: "tours" });
+    const touring = async (): Promise<void> => {
+        try {
+            await note("booked");
+            await travel();
+        } catch (error) {
+            await note((error as Error).name);
+            throw error;
+        }
+    };
+    const run = await app.task("tour", touring, { queue: "tours", cleansUp: true }).start();
+    await working(app, () => began.opened, options);
+    isFirstWorker = false;
+    await run.cancel();
+    await working(app, () => assert.rejects(run.result(), { code: "cancelled" }), options);
+    assert.deepEqual(done, ["booked", "Cancelled"]);
 });

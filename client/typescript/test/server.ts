@@ -43,8 +43,8 @@ export interface Served {
     calls: string[];
     /** The paths that came with an idempotency key. */
     keyed: Set<string>;
-    /** Is asked before each call; what it gives is the answer instead. */
-    refuse: (path: string) => { code: string } | undefined;
+    /** Is asked before each call; what it gives is the answer instead. A number is the status of a proxy. */
+    refuse: (path: string) => { code: string; retry_after_ms?: number } | number | undefined;
 }
 
 /** Starts a server. Its time stands still unless it has a `clock`. */
@@ -86,7 +86,8 @@ async function handle(
         response.writeHead(status, headers).end(typeof body === "string" ? body : JSON.stringify(body));
     };
     if (refused !== undefined) {
-        say(409, refused);
+        if (typeof refused === "number") say(refused, "<html>a proxy</html>");
+        else say(409, refused);
         return;
     }
     if (path.startsWith("artifacts/")) {

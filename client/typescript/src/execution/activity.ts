@@ -20,6 +20,11 @@ export class Activity {
         return this.#busy.functions > 0;
     }
 
+    /** Whether a call is under way, or an entry waits for its turn. */
+    get isCalling(): boolean {
+        return this.#busy.calls > 0;
+    }
+
     /** Counts what begins or ends. */
     count(what: "functions" | "calls", change: 1 | -1): void {
         this.#busy[what] += change;

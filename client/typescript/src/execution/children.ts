@@ -27,8 +27,8 @@ export class Children {
             if (found === undefined) await this.#make({ key, job });
             const result = await values.read(found ?? (await waits.open({ key, child: true })));
             // The run is not to be parked while a large result is on its way.
-            const { cluster, job: parent, activity } = scope.execution;
-            return await activity.during(() => whole(cluster, projectOf(parent), result));
+            const { cluster, job: parent, holder } = scope.execution;
+            return await holder.load(() => whole(cluster, projectOf(parent), result));
         });
         return task.read(value) as R;
     }
@@ -44,11 +44,11 @@ export class Children {
     }
 
     async #make(child: NewChild): Promise<string> {
-        const { cluster, job, holder, activity } = this.scope.execution;
+        const { cluster, job, holder } = this.scope.execution;
         await this.scope.ready();
         const json = JSON.stringify(child.job.payload);
         const path = `runs/${job.id}/${digest(child.key)}-arguments`;
-        const payload = await activity.during(() => named(cluster, projectOf(job), path, json));
+        const payload = await holder.transfer(() => named(cluster, projectOf(job), path, json));
         return await holder.child(payload === undefined ? child : { ...child, job: { ...child.job, payload } });
     }
 

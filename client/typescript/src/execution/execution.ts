@@ -13,6 +13,7 @@ import { Cancelled } from "../errors.js";
 import { jsonOf } from "../json.js";
 import { named, whole } from "../large.js";
 import { argumentsOf } from "../payload.js";
+import { after } from "../timer.js";
 import { within } from "../tracing.js";
 import { Activity } from "./activity.js";
 import { Holder } from "./holder.js";
@@ -37,6 +38,8 @@ export class Execution {
     state: "under way" | "parked" | "returned" | "interrupted" = "under way";
     /** What the code waits for, to be told of a cancel. */
     readonly calls = new Set<(error: Error) => void>();
+    /** The steps that have begun and not ended, by their keys. */
+    readonly steps = new Map<string, { markCancelled(): void }>();
     readonly #root: Scope;
     #cancelled: { error: Cancelled; isRaised: boolean } | undefined;
     #end: ((outcome: Outcome) => void) | undefined;
@@ -64,12 +67,12 @@ export class Execution {
     /** Calls the function. Once the attempt is finished or interrupted, it is not waited for. */
     async do(): Promise<Outcome> {
         const { timeoutMs } = this.task;
-        const timer = timeoutMs === undefined ? undefined : setTimeout(this.#late, timeoutMs);
+        const cancelTimer = timeoutMs === undefined ? undefined : after(timeoutMs, this.#late);
         const outcome = await new Promise<Outcome>((end) => {
             this.#end = end;
             void this.#call();
         });
-        clearTimeout(timer);
+        cancelTimer?.();
         return outcome;
     }
 
@@ -81,14 +84,16 @@ export class Execution {
                 if (next !== null) this.journal.read(await this.holder.after(next));
                 this.waits.begin();
             }
-            const { cluster, job } = this;
-            const payload = await whole(cluster, projectOf(job), job.payload, job.workflow_id != null);
+            const { cluster, job, holder } = this;
+            const payload = await holder.transfer(() =>
+                whole(cluster, projectOf(job), job.payload, job.workflow_id != null),
+            );
             const call = (): unknown => this.task.call(...argumentsOf({ ...job, payload }));
             const value = await this.#root.run(() => within(job.metadata, call));
             await this.speech.end();
             const json = jsonOf(value);
             // In a workflow too it is one artifact: earlier libraries that read it look for no names within.
-            const large = await named(cluster, projectOf(job), `runs/${job.id}/result`, json);
+            const large = await holder.transfer(() => named(cluster, projectOf(job), `runs/${job.id}/result`, json));
             this.finish("returned", { result: large === undefined ? json : JSON.stringify(large) });
         } catch (error) {
             await this.speech.end();
@@ -118,6 +123,7 @@ export class Execution {
         const error = new Cancelled("the run is cancelled");
         this.#cancelled = { error, isRaised: this.calls.size > 0 };
         this.waits.close();
+        for (const step of this.steps.values()) step.markCancelled();
         this.#root.restart(error);
         for (const raise of [...this.calls]) raise(error);
     }

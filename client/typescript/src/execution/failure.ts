@@ -3,6 +3,8 @@
  * another kind of error than the first time.
  */
 
+import { inspect } from "node:util";
+
 import { BravoError, Fail, RunFailed, Unknown } from "../errors.js";
 
 /** The most that is kept of a message or a stack, and of the fields that a program gave its error. */
@@ -28,9 +30,18 @@ const KINDS: Record<string, new (message?: string) => Error> = {
 
 /** What the journal keeps of whatever was thrown. */
 export function failure(error: unknown): Failure {
-    if (!(error instanceof Error)) return { type: "Error", detail: text(String(error)) };
+    if (!(error instanceof Error)) return { type: "Error", detail: text(describe(error)) };
     const { name, message, stack } = error;
     return { type: name, detail: text(message), stack: stack && text(stack), ...fields(error) };
+}
+
+/** Whatever was thrown, as text. `String` throws for some values, such as objects without a prototype. */
+export function describe(error: unknown): string {
+    try {
+        return String(error);
+    } catch {
+        return inspect(error);
+    }
 }
 
 /** The error that the journal has. That of a child is the server's. */

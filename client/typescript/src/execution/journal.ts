@@ -2,6 +2,7 @@
 
 import { Batch } from "../batch.js";
 import type { Answer, Entry, NewEntry } from "../cluster.js";
+import { derived, isMark, MARKS } from "./key.js";
 
 /**
  * Steps that end side by side share a call. The next one waits for it, so that the order of the entries is that of the
@@ -33,7 +34,7 @@ export class Journal {
     read(entries: readonly Entry[]): void {
         for (const entry of entries) {
             this.met(entry);
-            this.#unasked.add(entry.key);
+            if (!isMark(entry.key)) this.#unasked.add(entry.key);
         }
     }
 
@@ -51,6 +52,16 @@ export class Journal {
     met(entry: Entry): Entry {
         this.#told = Math.max(this.#told, entry.number);
         return this.#add(entry);
+    }
+
+    /** Where an entry stands in the order in which the code got its results. */
+    placeOf({ key, number }: Entry): number {
+        return this.find(derived(key, MARKS.ended))?.number ?? number;
+    }
+
+    /** The highest number so far. */
+    get last(): number {
+        return this.#last;
     }
 
     get told(): number {

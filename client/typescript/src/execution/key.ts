@@ -6,8 +6,25 @@ import { createHash } from "node:crypto";
 
 import { payloadOf } from "../payload.js";
 
-/** The most that the keys of what a step calls begin with; the journal takes keys of 500 bytes. */
+/** The longest key that the journal takes. */
+const KEY_BYTES_MAX = 500;
+/** The most that the keys of what a step calls begin with. */
 const PATH_BYTES_MAX = 200;
+
+/** Names of derived entries that only guide a replay. */
+export const MARKS = {
+    /** The place where a step that is done once ended. Its own entry keeps the number of its beginning. */
+    ended: "~ended",
+    /** A pause has begun. The value is how many milliseconds were left. */
+    paused: "~paused",
+    /** A cancel of the run interrupted the step. */
+    cancelled: "~cancelled",
+};
+
+/** Whether the key is that of a mark. */
+export function isMark(key: string): boolean {
+    return Object.values(MARKS).some((name) => key.endsWith(`/${name}`));
+}
 
 /** The key of a call: the task's name and a digest of the arguments. */
 export function keyOf(name: string, args: readonly unknown[]): string {
@@ -17,6 +34,12 @@ export function keyOf(name: string, args: readonly unknown[]): string {
 /** What the keys begin with of all that a step calls. */
 export function pathOf(key: string): string {
     return `${Buffer.byteLength(key) <= PATH_BYTES_MAX ? key : digest(key)}/`;
+}
+
+/** The key of an entry about another one, such as a pause of a step. */
+export function derived(key: string, name: string): string {
+    const whole = `${key}/${name}`;
+    return Buffer.byteLength(whole) <= KEY_BYTES_MAX ? whole : `${digest(key)}/${name}`;
 }
 
 /** The same key for the second time, the third and so on. */

@@ -8,14 +8,15 @@ export class Order {
     /** Resolves when it is this entry's turn. `ready` is what has to be fetched for it. */
     async turn(number: number, ready: Promise<unknown>): Promise<void> {
         await new Promise<void>((deliver) => {
-            this.#due.push({ number, ready, deliver });
+            // A fetch may fail before its turn, and Node ends a process that leaves a rejection unhandled.
+            this.#due.push({ number, ready: ready.catch(() => undefined), deliver });
             if (this.#due.length === 1) setImmediate(() => void this.#next());
         });
     }
 
     async #next(): Promise<void> {
         const first = this.#due.reduce((one, other) => (other.number < one.number ? other : one));
-        await first.ready.catch(() => undefined);
+        await first.ready;
         this.#due.splice(this.#due.indexOf(first), 1);
         first.deliver();
         // The code goes on, and asks for more, before the next entry has its turn.

@@ -4,6 +4,7 @@ import type { Entry } from "../cluster.js";
 import { milliseconds } from "../duration.js";
 import { Fail, RetryLater } from "../errors.js";
 import type { Definition } from "../definition.js";
+import { describe } from "./failure.js";
 
 /** A job that this worker holds. */
 export interface Leased {
@@ -51,6 +52,6 @@ export function projectOf({ project_id }: { project_id?: string | undefined }): 
 export function failureOf(error: unknown, isKept: boolean): Outcome {
     if (error instanceof RetryLater) return { nack: { release: true, retry_in_ms: milliseconds(error.pause) } };
     if (error instanceof Fail) return { nack: { error: error.message, dead: true } };
-    const text = error instanceof Error ? (error.stack ?? String(error)) : String(error);
+    const text = error instanceof Error ? (error.stack ?? describe(error)) : describe(error);
     return { nack: isKept ? { error: text, dead: true } : { error: text } };
 }

@@ -1,6 +1,7 @@
 /** The function of a run or of a step in it, as what it calls belongs to it. */
 
 import type { NewEntry } from "../cluster.js";
+import { jsonOf } from "../json.js";
 import { signalOf } from "../large.js";
 import { running } from "./context.js";
 import type { Execution } from "./execution.js";
@@ -36,6 +37,11 @@ export class Scope {
 
     get signal(): AbortSignal {
         return this.#stop.signal;
+    }
+
+    /** Whether the function waits for something that it called. */
+    get isWaiting(): boolean {
+        return this.#open > 0 && !this.#isOver;
     }
 
     /** Runs code as part of this function. */
@@ -107,9 +113,11 @@ export class Scope {
     /** Says something to those who watch the run. What an earlier attempt of this function said counts no more. */
     async say(data: unknown): Promise<void> {
         const { key: step, execution } = this;
+        // It is sent later, when the code may have changed it.
+        const copy = JSON.parse(jsonOf(data)) as unknown;
         if (!this.#hasSpoken) await execution.speech.say({ step, reset: true });
         this.#hasSpoken = true;
-        await execution.speech.say({ step, data: data ?? null });
+        await execution.speech.say({ step, data: copy });
     }
 
     /** Remembers a failure that the function gets to see. */

@@ -1,6 +1,7 @@
 /** One try of a step. */
 
 import type { Definition } from "../definition.js";
+import { after } from "../timer.js";
 import { pathOf } from "./key.js";
 import { Scope } from "./scope.js";
 
@@ -26,6 +27,10 @@ export class Try {
         return this.#scope.signal.aborted && !this.#isLate;
     }
 
+    get isWaiting(): boolean {
+        return this.#scope.isWaiting;
+    }
+
     /** Calls the function. If it gives no promise, it has ended. */
     call(args: unknown[]): unknown {
         try {
@@ -47,22 +52,22 @@ export class Try {
     async ended(): Promise<unknown> {
         const { timeoutMs } = this.task;
         const waiting: unknown[] = [this.#value];
-        let timer: NodeJS.Timeout | undefined;
+        let cancelTimer: (() => void) | undefined;
         if (timeoutMs !== undefined) {
             const late = new Promise<never>((_, reject) => {
-                timer = setTimeout(() => {
+                cancelTimer = after(timeoutMs, () => {
                     const error = new Error(`no result after ${timeoutMs} ms`);
                     this.#isLate = true;
                     this.#scope.abort(error);
                     reject(error);
-                }, timeoutMs);
+                });
             });
             waiting.push(late);
         }
         try {
             return await Promise.race(waiting);
         } finally {
-            clearTimeout(timer);
+            cancelTimer?.();
             this.tookMs = performance.now() - this.#began;
             await this.#scope.execution.speech.end();
             this.#scope.end();

@@ -33,12 +33,19 @@ export class Values {
     async read(entry: Entry, json?: Promise<string>): Promise<unknown> {
         const { artifact, error, timed_out, value_base64 } = entry;
         const loaded = json ?? (artifact === undefined ? Promise.resolve("null") : this.#load(artifact));
-        await this.execution.activity.during(() => this.#order.turn(entry.number, loaded));
+        await this.turn(this.execution.journal.placeOf(entry), loaded);
         if (error !== undefined) throw this.mark(errorOf(error));
         if (timed_out === true) return undefined;
         if (value_base64 !== undefined) return Buffer.from(value_base64, "base64");
         // The code may change what it gets, and ask again.
         return artifact === undefined ? structuredClone(entry.value) : (JSON.parse(await loaded) as unknown);
+    }
+
+    /** Resolves when the code has got the entries before this place. */
+    async turn(place: number, ready: Promise<unknown> = Promise.resolve()): Promise<void> {
+        const { activity, holder } = this.execution;
+        const held = holder.announcing === undefined ? ready : Promise.allSettled([ready, holder.announcing]);
+        await activity.during(() => this.#order.turn(place, held));
     }
 
     /** Remembers that another attempt would meet this error again. */
@@ -53,14 +60,14 @@ export class Values {
 
     async #store(key: string, json: string): Promise<Artifact> {
         const { cluster, job } = this.execution;
-        return await this.execution.activity.during(() =>
+        return await this.execution.holder.transfer(() =>
             cluster.store(projectOf(job), `runs/${job.id}/${digest(key)}`, json),
         );
     }
 
     async #load(artifact: Artifact): Promise<string> {
-        const { cluster, job } = this.execution;
-        return (await cluster.load(projectOf(job), artifact)).toString();
+        const { cluster, job, holder } = this.execution;
+        return (await holder.load(() => cluster.load(projectOf(job), artifact))).toString();
     }
 }
 

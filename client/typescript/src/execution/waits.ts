@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Entry, Wait } from "../cluster.js";
 import type { Execution } from "./execution.js";
-import { counted } from "./key.js";
+import { counted, derived, MARKS } from "./key.js";
 
 /** The most that the server looks out for. */
 const WAITS_MAX = 1_000;
@@ -20,7 +20,14 @@ const LOOKS = 100;
 const PAUSE_MS = 50;
 
 /** What a run waits for: something of the cluster's, or only to do a step again that could not be done yet. */
-export type Expected = Omit<Wait, "delay_ms"> & { isLater?: boolean };
+export type Expected = Omit<Wait, "delay_ms"> & {
+    /** It is between two tries of a step, and a replay has to keep it. */
+    isPause?: boolean;
+    /** The step asked for it, with RetryLater. */
+    isPutOff?: boolean;
+    /** It may end without an entry. */
+    isLater?: boolean;
+};
 
 interface Open {
     wait: Expected;
@@ -68,7 +75,7 @@ export class Waits {
     settle(entries: readonly Entry[]): void {
         for (const entry of entries) {
             this.execution.journal.met(entry);
-            if (this.#open.has(entry.key)) this.#settle(entry);
+            if (this.#open.get(entry.key)?.wait.isLater !== true) this.#settle(entry);
         }
     }
 
@@ -89,20 +96,29 @@ export class Waits {
     /** Gives the lease back until one of the waits is met. If one is met already, the code goes on. */
     async park(): Promise<void> {
         if (this.parking !== undefined || this.#open.size === 0) return;
-        const { isComputing } = this.execution.activity;
-        const open = [...this.#open.values()].slice(0, WAITS_MAX - 1);
+        const { activity } = this.execution;
+        const isBusy = activity.isComputing || activity.isCalling;
+        const open = [...this.#open.values()]
+            // If there are too many, children are left out: their ends are written without a wait too.
+            .sort((one, other) => Number(one.wait.child === true) - Number(other.wait.child === true))
+            .slice(0, WAITS_MAX - 1);
         const now = this.execution.cluster.now();
         const rest = open.map(({ until }) => Math.max(0, Math.round(until - now)));
         if (open.every(({ wait }) => wait.isLater === true)) {
-            if (isComputing) return;
+            if (isBusy) return;
             // This needs no entries in the journal, so that it can go on for as long as it takes.
             this.execution.finish("parked", { nack: { release: true, retry_in_ms: Math.max(...rest) } });
             return;
         }
-        const waits = open.map(({ wait: { isLater, ...wait } }, at): Wait => {
+        if (!isBusy && this.#takeBackPauses(open)) return;
+        // The server keeps the time of a wait that it knows, so from now on only it ends these.
+        for (const { wait } of open) wait.isLater = false;
+        // The run is idle again after the write, and is parked then.
+        if (!isBusy && open.length > 1 && this.#markPauses(open, rest)) return;
+        const waits = open.map(({ wait: { isLater, isPause, isPutOff, ...wait } }, at): Wait => {
             return rest[at] === Infinity ? wait : { ...wait, delay_ms: rest[at] ?? 0 };
         });
-        const last = isComputing
+        const last = isBusy
             ? { key: counted(LOOK, this.#looks + 1), delay_ms: 0 }
             : { key: this.#awake, signal: AWAKE };
         this.parking = this.#ask([...waits, last]).finally(() => {
@@ -127,6 +143,32 @@ export class Waits {
         return counted(AWAKE, this.execution.activity.early + 1);
     }
 
+    /**
+     * If only steps that are put off wait, ends at the server the pauses that it knows, and keeps their time here. Else
+     * each would draw the next one into the journal, without end. Says whether it did.
+     */
+    #takeBackPauses(open: Open[]): boolean {
+        const known = open.filter(({ wait }) => wait.isLater !== true);
+        if (known.length === open.length || !known.every(({ wait }) => wait.isPutOff)) return false;
+        for (const { wait } of known) {
+            wait.isLater = true;
+            void this.execution.holder.write({ key: wait.key, value: null });
+        }
+        return true;
+    }
+
+    /** Notes new pauses, since another wait may wake the run before they are over. Says whether there were any. */
+    #markPauses(open: Open[], restMs: number[]): boolean {
+        const { holder, journal } = this.execution;
+        const marks = open
+            .flatMap(({ wait }, at) =>
+                wait.isPause ? { key: derived(wait.key, MARKS.paused), value: restMs[at] } : [],
+            )
+            .filter(({ key }) => journal.find(key) === undefined);
+        for (const mark of marks) void holder.write(mark);
+        return marks.length > 0;
+    }
+
     async #ask(waits: Wait[]): Promise<void> {
         const { holder, isCancelled, task } = this.execution;
         const flags = task.cleansUp === true && { cleans_up: true, cancel_known: isCancelled };
@@ -137,10 +179,13 @@ export class Waits {
     /** Children end, and signals come, while the run computes. */
     #lookLater(): void {
         const restMs = Math.max(this.execution.cluster.lookMs, (performance.now() - this.#began) / LOOKS);
+        const { activity, holder } = this.execution;
+        const { lastWrite } = holder;
         this.#clock ??= setTimeout(() => {
             this.#clock = undefined;
             if (!this.isOpen) return;
-            if (this.execution.activity.isComputing) void this.park();
+            // Quick steps spend their time on being written.
+            if (activity.isComputing || (activity.isCalling && holder.lastWrite !== lastWrite)) void this.park();
             this.#lookLater();
         }, restMs);
     }

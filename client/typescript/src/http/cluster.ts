@@ -58,8 +58,14 @@ export class HttpCluster implements wire.Cluster {
         await this.api.post(`${path(id)}/retry`, from === undefined ? "" : { from });
     }
 
-    async signal(id: string, name: string, value: unknown, kind?: wire.Kind): Promise<void> {
-        await this.api.post(`${path(id, kind)}/signals/${encodeURIComponent(name)}`, jsonOf(value));
+    async signal(
+        id: string,
+        name: string,
+        value: unknown,
+        kind?: wire.Kind,
+        idempotencyKey = this.api.key(),
+    ): Promise<void> {
+        await this.api.post(`${path(id, kind)}/signals/${encodeURIComponent(name)}`, jsonOf(value), { idempotencyKey });
     }
 
     async link(id: string, question: string | undefined, ttlMs: number | undefined): Promise<wire.Signed> {

@@ -21,7 +21,8 @@ interface Event {
 /** The events until the run is over. After a broken connection another node goes on where it was. */
 export async function* watch(api: Api, path: string, signal?: AbortSignal): AsyncGenerator<Heard, void, undefined> {
     let last: string | undefined;
-    let heardAt = Date.now();
+    // Patience begins with a failure, since a silent node or a slow reader may have taken longer than all of it.
+    let failedAt: number | undefined;
     for (;;) {
         const ended = new AbortController();
         const abort = (): void => {
@@ -38,7 +39,7 @@ export async function* watch(api: Api, path: string, signal?: AbortSignal): Asyn
             for await (const { id, event, data } of events(answer)) {
                 clearTimeout(timer);
                 timer = setTimeout(abort, SILENCE_MS);
-                heardAt = Date.now();
+                failedAt = undefined;
                 last = id ?? last;
                 if (event === "end") return;
                 if (event === "missed") yield { missed: true };
@@ -48,7 +49,8 @@ export async function* watch(api: Api, path: string, signal?: AbortSignal): Asyn
         } catch (error) {
             signal?.throwIfAborted();
             if (error instanceof BravoError && !mayRepeat(error.code)) throw error;
-            if (Date.now() - heardAt > PATIENCE_MS) throw error;
+            failedAt ??= Date.now();
+            if (Date.now() - failedAt > PATIENCE_MS) throw error;
             api.moveOn();
         } finally {
             clearTimeout(timer);

@@ -4,7 +4,7 @@ import type { Answer, Entry, Heard, Lease, NewChild, NewEntry, NewJob, Park, Sai
 import { BravoError } from "../errors.js";
 import type { Nack } from "../execution/outcome.js";
 import { enter, goesOn, isOver, newRow, type Row, statusOf } from "./row.js";
-import { expect, met, send } from "./waits.js";
+import { expect, finished, met, send } from "./waits.js";
 
 /** What a queue does that nobody configured. */
 const ATTEMPTS = 5;
@@ -77,7 +77,7 @@ export class Engine {
     nack(lease: Lease, nack: Nack): void {
         const row = this.#held(lease);
         if (nack.error !== undefined) row.error = nack.error;
-        if (row.isCancelled) this.#end(row, "cancelled");
+        if (row.isCancelled && !(row.cleansUp && nack.release === true)) this.#end(row, "cancelled");
         else if (nack.release === true) this.#later(row, nack.retry_in_ms ?? 0);
         else this.#failed(row, nack);
     }
@@ -92,8 +92,8 @@ export class Engine {
         if (row.state === "cancelled") return;
         goesOn(row);
         row.isCancelled = true;
-        if (row.state === "parked" && row.cleansUp) this.#later(row, 0);
-        else if (row.state !== "leased") this.#end(row, "cancelled");
+        if ((row.state === "parked" || row.state === "scheduled") && row.cleansUp) this.#later(row, 0);
+        else if (row.state !== "leased" && !row.cleansUp) this.#end(row, "cancelled");
         this.changed();
     }
 
@@ -137,8 +137,10 @@ export class Engine {
         if (park.waits.some(({ key, child }) => child === true && !isChild(key))) {
             throw new BravoError("invalid_argument", "a wait names no child");
         }
-        expect(row, park, this.now);
-        const entries = structuredClone(met(row, this.now));
+        row.cleansUp = park.cleans_up === true;
+        const there = finished(row, park);
+        if (there.length === 0) expect(row, park, this.now);
+        const entries = structuredClone(there.length > 0 ? there : met(row, this.now));
         if (entries.length > 0) return { ...this.extend(lease), parked: false, entries };
         row.state = "parked";
         this.changed();
@@ -176,7 +178,7 @@ export class Engine {
             const isDue = row.dueAt <= now;
             if (row.state === "scheduled" && isDue) this.#later(row, 0);
             // The loss of a worker is a failure, unless the run got on.
-            else if (row.state === "leased" && isDue && row.isCancelled) this.#end(row, "cancelled");
+            else if (row.state === "leased" && isDue && row.isCancelled && !row.cleansUp) this.#end(row, "cancelled");
             else if (row.state === "leased" && isDue && row.hasGotOn) this.#later(row, 0);
             else if (row.state === "leased" && isDue) this.#failed(row, { error: "the worker is lost" });
             else this.#meet(row);
@@ -198,7 +200,8 @@ export class Engine {
     #failed(row: Row, { dead, retry_in_ms }: Nack): void {
         row.failures += 1;
         const pauseMs = Math.min(BACKOFF_MS.first * 2 ** (row.failures - 1), BACKOFF_MS.longest);
-        if (dead === true || row.failures >= (row.job.max_attempts ?? ATTEMPTS)) this.#end(row, "dead");
+        const isLast = dead === true || row.failures >= (row.job.max_attempts ?? ATTEMPTS);
+        if (isLast) this.#end(row, row.isCancelled ? "cancelled" : "dead");
         else this.#later(row, retry_in_ms ?? pauseMs);
     }
 

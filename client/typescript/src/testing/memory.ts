@@ -2,13 +2,14 @@
 
 import type * as wire from "../cluster.js";
 import type { Definition } from "../definition.js";
+import { isMark } from "../execution/key.js";
 import { projectOf } from "../execution/outcome.js";
 import { LOOK } from "../execution/waits.js";
 import { Engine } from "./engine.js";
 import { link } from "./link.js";
 import { isOver } from "./row.js";
 import { Time } from "./time.js";
-import { questions } from "./waits.js";
+import { finished, questions } from "./waits.js";
 import { Worker } from "./worker.js";
 import { workflowOf, type Workflows } from "./workflows.js";
 
@@ -97,7 +98,8 @@ export class Memory implements wire.Cluster {
 
     async write(lease: wire.Lease, entries: readonly wire.NewEntry[]): Promise<wire.Answer> {
         const answer = this.#engine.write(lease, entries);
-        if (entries.every(({ began }) => began === true) || !this.#worker.isToReplay(lease.id)) return answer;
+        if (entries.every(({ key, began }) => began === true || isMark(key)) || !this.#worker.isToReplay(lease.id))
+            return answer;
         this.#engine.again(lease);
         return { ok: false, code: "lease_lost" };
     }
@@ -106,7 +108,8 @@ export class Memory implements wire.Cluster {
         // What a run did after its cancel it calls again when it hears of that. One that computes may still call it.
         const isToHear = this.#engine.row(lease.id).isCancelled && park.cancel_known !== true;
         const isLook = park.waits.some(({ key }) => key.startsWith(LOOK));
-        const error = isToHear || isLook ? undefined : this.#worker.difference(lease.id);
+        const isMet = finished(this.#engine.row(lease.id), park).length > 0;
+        const error = isToHear || isLook || isMet ? undefined : this.#worker.difference(lease.id);
         if (error === undefined) return this.#engine.park(lease, park);
         this.#engine.nack(lease, { error, dead: true });
         return { ok: false, code: "lease_lost" };

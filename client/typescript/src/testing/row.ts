@@ -82,7 +82,7 @@ export function leased({ id, lease_token, job, entries }: Row): Leased {
 export function enter(row: Row, entry: Omit<Entry, "number">): Entry | undefined {
     const found = row.entries.find(({ key }) => key === entry.key);
     if (found !== undefined && (found.began !== true || entry.began === true)) return found;
-    row.entries = row.entries.filter((other) => other !== found);
-    row.entries.push({ ...entry, number: (row.entries.at(-1)?.number ?? 0) + 1 });
+    if (found !== undefined) row.entries[row.entries.indexOf(found)] = { ...entry, number: found.number };
+    else row.entries.push({ ...entry, number: (row.entries.at(-1)?.number ?? 0) + 1 });
     return undefined;
 }

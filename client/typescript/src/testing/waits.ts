@@ -2,10 +2,15 @@
 
 import type { Asked, Entry, Park, Wait } from "../cluster.js";
 import { BravoError } from "../errors.js";
-import { enter, type Row } from "./row.js";
+import { enter, isOver, type Row } from "./row.js";
 
 /** A wait with its end. */
 export type Due = Wait & { until: number };
+
+/** The entries that have ended waits of a park already. If there are any, the run keeps its lease and its waits. */
+export function finished(row: Row, park: Park): Entry[] {
+    return row.entries.filter(({ key, began }) => began !== true && park.waits.some((wait) => wait.key === key));
+}
 
 /** Has the run wait for this and nothing else. The time of a wait that was there already goes on. */
 export function expect(row: Row, park: Park, now: number): void {
@@ -14,7 +19,6 @@ export function expect(row: Row, park: Park, now: number): void {
     row.waits = park.waits.map((wait) => {
         return { ...wait, until: earlier.get(wait.key) ?? now + (wait.delay_ms ?? Infinity) };
     });
-    row.cleansUp = park.cleans_up === true;
 }
 
 /** Keeps a signal until a wait takes it. A question takes one answer. */
@@ -42,9 +46,10 @@ export function met(row: Row, now: number): Entry[] {
 }
 
 /** The questions that the run asks. */
-export function questions({ id, entries, waits, state }: Row): Asked[] {
+export function questions(row: Row): Asked[] {
+    const { id, entries, waits } = row;
     const open = waits.filter(({ key, question }) => {
-        return state === "parked" && question !== undefined && !entries.some((entry) => entry.key === key);
+        return !isOver(row) && question !== undefined && !entries.some((entry) => entry.key === key);
     });
     return open.map(({ signal, question }) => ({ job_id: id, name: signal ?? "", ...question }) as Asked);
 }

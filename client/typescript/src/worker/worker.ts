@@ -1,7 +1,6 @@
 /** A worker: leases jobs of several queues, has their functions called, and reports how they ended. */
 
 import { setMaxListeners } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
 
 import { mayRepeat } from "../api.js";
 import type { Definition } from "../definition.js";
@@ -9,6 +8,7 @@ import { BravoError } from "../errors.js";
 import { Execution } from "../execution/execution.js";
 import { type Leased, taskOf, unknown } from "../execution/outcome.js";
 import type { HttpCluster } from "../http/cluster.js";
+import { after } from "../timer.js";
 import { type Ended, Heartbeat } from "./heartbeat.js";
 import { Leases, WAIT_MS } from "./leases.js";
 import { type Ack, Reports } from "./reports.js";
@@ -60,7 +60,7 @@ class Worker {
         readonly orders: Orders,
     ) {
         this.#leases = new Leases(cluster.api, orders.leaseMs, orders.concurrency, orders.labels);
-        this.#reports = new Reports(cluster.api);
+        this.#reports = new Reports(cluster.api, orders.leaseMs);
         this.#stop = AbortSignal.any([orders.stop, this.#failed.signal]);
         setMaxListeners(0, this.#stop);
         const names = [...new Set(orders.tasks.map(({ queue }) => queue))];
@@ -80,13 +80,14 @@ class Worker {
                 this.#stop.addEventListener("abort", stopped, { once: true });
             });
         }
-        const grace = setTimeout(() => {
+        const cancelGrace = after(graceMs, () => {
+            this.#reports.endGrace();
             for (const running of this.#running.values()) {
                 running.interrupt("the worker stops", { nack: { release: true } });
             }
-        }, graceMs);
+        });
         while (this.#open.size > 0) await Promise.all(this.#open);
-        clearTimeout(grace);
+        cancelGrace();
         await this.#heartbeat.stop();
         if (this.#failed.signal.aborted) throw this.#failed.signal.reason as BravoError;
     }
@@ -99,7 +100,7 @@ class Worker {
             new Promise<void>((next) => setImmediate(next)).then(async () => {
                 this.#woken = false;
                 if (!this.#stop.aborted) this.#fill();
-                await this.#reports.send(this.#reports.take());
+                await this.#reports.flush();
             }),
         );
     }
@@ -127,21 +128,28 @@ class Worker {
         queue.asking = true;
         this.#reserved += places;
         let jobs: Leased[] = [];
+        let pauseMs = 0;
         const began = performance.now();
         try {
             const answer = await this.#leases.ask(queue.name, places, acks, this.#stop);
             this.#reports.settle(acks, answer.results ?? []);
             jobs = answer.jobs;
             const isRefused = places === 0 && jobs.length === 0 && performance.now() - began < WAIT_MS / 2;
-            if (isRefused && !this.#stop.aborted) await sleep(PAUSE_MS);
+            if (isRefused) pauseMs = PAUSE_MS;
         } catch (error) {
             // Without a server a worker goes on asking. What is refused for good ends it.
             if (acks.length > 0) this.#track(this.#reports.send(acks));
             else if (!(error instanceof BravoError) || !mayRepeat(error.code)) this.#failed.abort(error);
+            pauseMs = Math.max(PAUSE_MS, (error as BravoError).retryAfterMs ?? 0);
+        }
+        this.#reserved -= places;
+        if (pauseMs > 0) {
+            // Other queues may have the places meanwhile.
+            this.#wake();
+            await this.cluster.sleep(pauseMs, this.#stop).catch(() => undefined);
         }
         queue.asking = false;
         queue.busy = jobs.length > 0;
-        this.#reserved -= places;
         for (const job of jobs) this.#track(this.#do(job, queue.tasks));
         this.#wake();
     }
