@@ -39,6 +39,8 @@ struct Node {
     life: Option<Life>,
     /// It is not started before then.
     down_until: Duration,
+    /// Nor while this holds.
+    is_kept_down: bool,
     /// It has a reason to end with an error: its files are damaged.
     is_excused: bool,
     /// How often it has.
@@ -111,6 +113,7 @@ impl Cluster {
             config,
             life: None,
             down_until: Duration::ZERO,
+            is_kept_down: false,
             is_excused: false,
             excused_ends: 0,
             ended_well: false,
@@ -144,6 +147,12 @@ impl Cluster {
     pub(crate) fn lose_power(&self, host: HostId, down: Duration) {
         self.kill(host, down);
         world::with(|world| world.lose_power(host));
+    }
+
+    /// Kills a node and does not start it again, or ends that.
+    pub(crate) fn keep_down(&self, host: HostId, is_kept_down: bool) {
+        self.kill(host, Duration::ZERO);
+        self.nodes.lock().entry(host).and_modify(|node| node.is_kept_down = is_kept_down);
     }
 
     /// SIGTERM. The node is started again so long from now, or when it has ended.
@@ -191,7 +200,7 @@ impl Cluster {
                 if !found.is_empty() && !node.is_excused && !self.plan.has_stray_row() {
                     broken("damage without cause", format_args!("node {host}: {found:?}"));
                 }
-                if node.life.is_none() && now() >= node.down_until {
+                if node.life.is_none() && !node.is_kept_down && now() >= node.down_until {
                     node.life = Some(self.start(host, node.config.clone()));
                 }
             }

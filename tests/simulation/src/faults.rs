@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use http::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -67,10 +68,9 @@ impl Fault {
         Self::SnapshotStorm,
     ];
 
-    async fn strike(self, cluster: Arc<Cluster>, api: Api) {
+    pub(crate) async fn strike(self, cluster: Arc<Cluster>, api: Api) {
         let (hosts, group) = (cluster.hosts(), between(0..u64::from(cluster.plan.partitions) + 1) as u32);
-        let leader = watch::leader(group).map(|node| node as HostId).filter(|host| hosts.contains(host));
-        let host = leader.filter(|_| chance(0.5)).unwrap_or_else(|| one_of(&hosts));
+        let host = victim(&hosts, group);
         let time = Duration::from_millis(between(0..one_of(&[300, 2_000, 5_000])));
         note(format_args!("FAULT {self:?} at node {host} for {time:?}"));
         count(&format!("fault {self:?}"));
@@ -137,7 +137,34 @@ pub(crate) async fn storm(cluster: &Arc<Cluster>, api: &Api) {
         faults.spawn(one_of(&cluster.plan.faults).strike(cluster.clone(), api.clone()));
         rest(0..cluster.plan.lull_ms).await;
     }
+    if cluster.plan.loses_a_minority {
+        without_a_minority(cluster, api).await;
+    }
     faults.join_all().await;
+}
+
+/// Keeps as many nodes down as the cluster can do without, until the others are ready and answer a linearizable read.
+pub(crate) async fn without_a_minority(cluster: &Cluster, api: &Api) {
+    let (mut hosts, mut away) = (cluster.hosts(), Vec::new());
+    for _ in 0..(hosts.len() - 1) / 2 {
+        let host = victim(&hosts, 0);
+        hosts.retain(|other| *other != host);
+        cluster.keep_down(host, true);
+        away.push(host);
+    }
+    note(format_args!("FAULT nodes {away:?} stay down"));
+    count("minorities kept down");
+    // Until the others have noticed, they are ready by what they heard before.
+    sleep(Duration::from_secs(2)).await;
+    join_all(hosts.into_iter().map(|host| api.until_ready(host))).await;
+    api.insist(Method::GET, "queues?consistency=linearizable", &Value::Null, None).await;
+    away.into_iter().for_each(|host| cluster.keep_down(host, false));
+}
+
+/// Any of these nodes, and the leader of a group more often.
+fn victim(hosts: &[HostId], group: u32) -> HostId {
+    let leader = watch::leader(group).map(|node| node as HostId).filter(|host| hosts.contains(host));
+    leader.filter(|_| chance(0.5)).unwrap_or_else(|| one_of(hosts))
 }
 
 async fn with_on(switch: &AtomicBool, meanwhile: impl Future<Output = ()>) {

@@ -15,6 +15,7 @@ mod clients;
 mod cluster;
 mod damage;
 mod faults;
+mod founding;
 mod operator;
 mod plan;
 mod run;

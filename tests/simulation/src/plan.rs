@@ -37,18 +37,27 @@ pub(crate) struct Plan {
     /// The longest time between two faults.
     pub(crate) lull_ms: u64,
     pub(crate) change: Option<Change>,
+    /// There are faults while the cluster is founded.
+    pub(crate) has_rough_start: bool,
+    /// After the last fault a minority stays down for as long as the others need to do without it.
+    pub(crate) loses_a_minority: bool,
     has_backup: bool,
     pub(crate) has_batches: bool,
     pub(crate) has_workflows: bool,
     pub(crate) has_runs: bool,
     pub(crate) has_schedule: bool,
     pub(crate) has_artifacts: bool,
+    /// They move to the cold folders.
+    pub(crate) has_cold_tier: bool,
+    pub(crate) has_webhooks: bool,
+    pub(crate) has_queues: bool,
 }
 
 impl Plan {
     pub(crate) fn draw() -> Self {
         let mut faults: Vec<Fault> = Fault::ALL.into_iter().filter(|_| chance(0.4)).collect();
         faults.push(one_of(&Fault::ALL));
+        let change = chance(0.4).then(|| one_of(&Change::ALL));
         Self {
             nodes: one_of(&[3, 3, 3, 3, 3, 5]),
             partitions: one_of(&[1, 2, 2, 3]),
@@ -67,13 +76,18 @@ impl Plan {
             sync_time: Duration::from_micros(one_of(&[200, 2_000, 10_000])),
             faults,
             lull_ms: one_of(&[1_000, 2_000, 4_000]),
-            change: chance(0.4).then(|| one_of(&Change::ALL)),
+            change,
+            has_rough_start: chance(0.3),
+            loses_a_minority: change.is_none() && chance(0.5),
             has_backup: chance(0.25),
             has_batches: chance(0.3),
             has_workflows: chance(0.4),
             has_runs: chance(0.4),
             has_schedule: chance(0.5),
             has_artifacts: chance(0.4),
+            has_cold_tier: chance(0.5),
+            has_webhooks: chance(0.3),
+            has_queues: chance(0.4),
         }
     }
 
@@ -94,8 +108,12 @@ impl Plan {
         config.storage.cache_disk_bytes = 0;
         config.artifacts.cache_disk_bytes = 0;
         config.artifacts.heal_interval_ms = 2_000;
+        config.artifacts.move_interval_ms = 1_000;
+        // As with many chunks: copies must not wait for the scrub.
+        config.artifacts.scrub_pause_ms = 600_000;
         config.backup.dir = self.has_backup.then(|| "backup".into());
         (config.backup.interval_ms, config.backup.snapshot_interval_ms) = (1_000, 8_000);
+        config.webhooks.allow_private = true;
         config.shutdown.drain_ms = 1_000;
         config
     }

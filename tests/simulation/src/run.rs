@@ -11,6 +11,7 @@ use anyhow::Context;
 use bravo_common::config::Config;
 use bravo_common::telemetry::Telemetry;
 use bravo_model::planted::Bug;
+use bravo_model::rules;
 use futures_util::future::join_all;
 use http::Method;
 use rand::Rng;
@@ -21,7 +22,7 @@ use crate::clients::{Api, Clients};
 use crate::cluster::Cluster;
 use crate::plan::Plan;
 use crate::verdict::{self, broken, note};
-use crate::{faults, operator, watch, world};
+use crate::{faults, founding, operator, watch, world};
 
 /// The file with all that happened, in the run's folder.
 pub(crate) const JOURNAL: &str = "journal";
@@ -39,12 +40,14 @@ pub(crate) struct Order {
     pub(crate) seed: u64,
     pub(crate) bug: Option<Bug>,
     pub(crate) rows_every: u64,
+    /// The run ends when the cluster is founded.
+    pub(crate) is_founding: bool,
 }
 
 impl fmt::Display for Order {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bug = Bug::ALL.iter().position(|bug| Some(*bug) == self.bug).unwrap_or(Bug::ALL.len());
-        write!(f, "{} {bug} {}", self.seed, self.rows_every)
+        write!(f, "{} {bug} {} {}", self.seed, self.rows_every, u8::from(self.is_founding))
     }
 }
 
@@ -53,8 +56,8 @@ impl FromStr for Order {
 
     fn from_str(text: &str) -> anyhow::Result<Self> {
         let numbers: Vec<u64> = text.split(' ').map(str::parse).collect::<Result<_, _>>()?;
-        let [seed, bug, rows_every] = numbers[..] else { anyhow::bail!("no order: {text}") };
-        Ok(Self { seed, bug: Bug::ALL.get(bug as usize).copied(), rows_every })
+        let [seed, bug, rows_every, founding] = numbers[..] else { anyhow::bail!("no order: {text}") };
+        Ok(Self { seed, bug: Bug::ALL.get(bug as usize).copied(), rows_every, is_founding: founding == 1 })
     }
 }
 
@@ -63,13 +66,13 @@ pub(crate) fn run(order: Order) -> anyhow::Result<ExitCode> {
     order.bug.inspect(|bug| bug.plant());
     watch::ROWS_EVERY.store(order.rows_every, Ordering::Relaxed);
     // The addresses of the first thread's stack depend on the environment.
-    let thread = std::thread::Builder::new().stack_size(16 << 20).spawn(move || simulate(order.seed))?;
+    let thread = std::thread::Builder::new().stack_size(16 << 20).spawn(move || simulate(order))?;
     thread.join().ok().context("the simulation itself panicked")??;
     Ok(ExitCode::SUCCESS)
 }
 
-fn simulate(seed: u64) -> anyhow::Result<()> {
-    world::begin(seed, std::fs::File::create(JOURNAL)?);
+fn simulate(order: Order) -> anyhow::Result<()> {
+    world::begin(order.seed, std::fs::File::create(JOURNAL)?);
     std::panic::set_hook(Box::new(|panic| match world::is_simulated() {
         true => broken("panic", panic.to_string().replace('\n', " ")),
         false => eprintln!("{panic}"),
@@ -93,7 +96,7 @@ fn simulate(seed: u64) -> anyhow::Result<()> {
         let (api, first_finding) = (Api::new(&cluster), until(verdict::is_broken));
         let clients = Clients::new(&cluster.plan, &api);
         tokio::select! {
-            ended = story(&cluster, &api, &clients) => ended.unwrap_or_else(|error| broken("no progress", format_args!("{error:#}"))),
+            ended = story(&cluster, &api, &clients, order.is_founding) => ended.unwrap_or_else(|error| broken("no progress", format_args!("{error:#}"))),
             Err(error) = operator::replace_damaged(&cluster, &api) => return Err(error),
             () = cluster.supervise() => {}
             () = first_finding => {}
@@ -117,10 +120,19 @@ async fn in_time<T>(what: &str, work: impl Future<Output = T>) -> anyhow::Result
     timeout(PATIENCE, work).await.ok().with_context(|| format!("{what}: not within {PATIENCE:?}"))
 }
 
-async fn story(cluster: &Arc<Cluster>, api: &Api, clients: &Clients) -> anyhow::Result<()> {
+async fn story(cluster: &Arc<Cluster>, api: &Api, clients: &Clients, is_founding: bool) -> anyhow::Result<()> {
     let all_are_ready = || join_all(cluster.hosts().into_iter().map(|host| api.until_ready(host)));
+    if is_founding || cluster.plan.has_rough_start {
+        in_time("a majority gets over faults at the start", founding::disturb(cluster, api)).await?;
+    }
     in_time("the cluster is formed", all_are_ready()).await?;
     in_time("queues are defined", clients.prepare()).await??;
+    if is_founding {
+        if cluster.plan.rules == rules::NEWEST {
+            in_time("the newest rules hold", operator::raise_rules(cluster, api)).await?;
+        }
+        return in_time("all replicas have the same digests", same_digests(cluster, api)).await;
+    }
     let operated = async {
         let raised = async {
             operator::raise_rules(cluster, api).await;

@@ -57,6 +57,9 @@ pub(crate) struct Options {
     /// Check all rows of a replica after each Nth entry.
     #[arg(long, default_value_t = 32, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     rows_every: u64,
+    /// Only found each cluster, under faults. Such seeds are much shorter.
+    #[arg(long)]
+    founding: bool,
     /// How many seeds at a time. By default one for each core.
     #[arg(long, value_name = "N")]
     parallel: Option<usize>,
@@ -68,11 +71,15 @@ impl Options {
         let bugs: Vec<Bug> = Bug::ALL.into_iter().filter(is_named).collect();
         anyhow::ensure!(self.plant.is_none() || !bugs.is_empty(), "--plant: `all`, or one of {:?}", Bug::ALL);
         let is_good = match self.seed {
-            Some(seed) => self.replay(Order { seed, bug: bugs.first().copied(), rows_every: self.rows_every })?,
+            Some(seed) => self.replay(self.order(seed, bugs.first().copied()))?,
             None if bugs.is_empty() => self.search()?,
             None => bugs.iter().map(|bug| self.hunt(*bug)).collect::<anyhow::Result<Vec<_>>>()?.iter().all(|is| *is),
         };
         Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    fn order(&self, seed: u64, bug: Option<Bug>) -> Order {
+        Order { seed, bug, rows_every: self.rows_every, is_founding: self.founding }
     }
 
     /// Runs the seeds until `told` answers false.
@@ -84,7 +91,7 @@ impl Options {
                 if seed - self.from >= self.seeds || !goes_on.load(Ordering::Relaxed) {
                     return anyhow::Ok(());
                 }
-                let (verdict, _) = run_one(Order { seed, bug, rows_every: self.rows_every }, worker)?;
+                let (verdict, _) = run_one(self.order(seed, bug), worker)?;
                 goes_on.fetch_and(told(seed, verdict), Ordering::Relaxed);
             }
         };
@@ -120,10 +127,7 @@ impl Options {
     /// Whether a seed finds the bug. A seed that fails without it too does not count.
     fn hunt(&self, bug: Bug) -> anyhow::Result<bool> {
         let found = Mutex::new(BTreeMap::new());
-        let passes_without = |seed| {
-            run_one(Order { seed, bug: None, rows_every: self.rows_every }, 0)
-                .is_ok_and(|run| run.0.findings.is_empty())
-        };
+        let passes_without = |seed| run_one(self.order(seed, None), 0).is_ok_and(|run| run.0.findings.is_empty());
         self.each_seed(Some(bug), |seed, verdict| {
             let finding = verdict.findings.into_iter().next().filter(|_| passes_without(seed));
             finding.map(|finding| found.lock().insert(seed, finding)).is_none()

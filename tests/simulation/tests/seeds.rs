@@ -14,6 +14,13 @@ fn simulate(arguments: &[&str]) -> (bool, String) {
 fn fifty_clusters_keep_their_promises_through_all_faults() {
     let (is_good, said) = simulate(&["--seeds", "50"]);
     assert!(is_good && said.contains("0 of 50 seeds failed"), "{said}");
+    assert!(said.contains("deliveries to webhooks") && said.contains("cold chunks"), "{said}");
+}
+
+#[test]
+fn clusters_are_founded_under_faults() {
+    let (is_good, said) = simulate(&["--founding", "--seeds", "20"]);
+    assert!(is_good && said.contains("minorities kept down"), "{said}");
 }
 
 #[test]

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bravo_tests::process::{Answer, Rest};
+use futures_util::future::join_all;
 use http::Method;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, public};
 use crate::plan::{one_of, rest};
-use crate::verdict::{count, note};
+use crate::verdict::{broken, count, note};
 use crate::world::HostId;
 
 /// How long a call may take.
@@ -24,6 +25,9 @@ pub(crate) struct Api {
 }
 
 impl Api {
+    /// The jobs of [`Self::spread`].
+    pub(super) const SPREAD: usize = 3;
+
     pub(crate) fn new(cluster: &Arc<Cluster>) -> Self {
         Self { rest: Rest::default(), cluster: cluster.clone() }
     }
@@ -65,6 +69,21 @@ impl Api {
             }
             rest(50..300).await;
         }
+    }
+
+    /// The same for what must not be refused. Gives the answer's body.
+    pub(super) async fn must(&self, method: Method, path: &str, body: &Value, key: &str) -> Value {
+        let answer = self.insist(method, path, body, Some(key)).await;
+        if !answer.is_ok() {
+            broken("a sound call is refused", format_args!("{path}: {}", answer.body));
+        }
+        answer.body
+    }
+
+    /// Enqueues a job a few times under different keys, which lead to different partitions. Gives the ids.
+    pub(super) async fn spread(&self, key: &str, job: Value) -> Vec<String> {
+        let one = async |n| text(&self.must(Method::POST, "jobs", &job, &format!("{key}-{n}")).await["jobs"][0]["id"]);
+        join_all((0..Self::SPREAD).map(one)).await
     }
 
     pub(super) async fn get(&self, path: &str) -> Answer {

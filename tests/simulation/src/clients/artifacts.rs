@@ -10,7 +10,9 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::{Api, Crew};
-use crate::plan::one_of;
+use crate::cluster::folder;
+use crate::damage::files;
+use crate::plan::{one_of, rest};
 use crate::verdict::{broken, count};
 
 pub(super) struct Artifacts {
@@ -22,6 +24,27 @@ pub(super) struct Artifacts {
 impl Artifacts {
     pub(super) fn new(api: &Api) -> Arc<Self> {
         Arc::new(Self { api: api.clone(), stored: Mutex::default() })
+    }
+
+    pub(super) async fn prepare(&self) {
+        if self.api.cluster.plan.has_cold_tier {
+            self.api
+                .must(Method::PUT, "lifecycle/files", &json!({ "rules": [{ "cold_after_ms": 2_000 }] }), "cold")
+                .await;
+        }
+    }
+
+    /// Waits until as many nodes as the cluster began with have so many chunks in their cold folders.
+    async fn until_cold(&self, chunks: usize) {
+        let has_all = |host: &_| {
+            let files = files(&folder(*host).join("cold"));
+            // Names with this sign are of files that were not finished.
+            files.iter().filter(|file| !file.to_string_lossy().contains('#')).count() >= chunks
+        };
+        while self.api.cluster.hosts().into_iter().filter(has_all).count() < self.api.cluster.plan.nodes {
+            rest(500..1_000).await;
+        }
+        (0..chunks).for_each(|_| count("cold chunks"));
     }
 
     pub(super) fn start(self: &Arc<Self>, crew: &Crew) {
@@ -42,6 +65,10 @@ impl Artifacts {
 
     pub(super) async fn judge(&self) {
         let stored = self.stored.lock().clone();
+        if self.api.cluster.plan.has_cold_tier {
+            self.until_cold(stored.values().filter(|content| content.to_string().len() > INLINE_BYTES_MAX).count())
+                .await;
+        }
         for ((path, version), content) in &stored {
             count("artifacts");
             let answer = self.api.get(&format!("{path}?version={version}")).await;

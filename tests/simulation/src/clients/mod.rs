@@ -5,9 +5,11 @@ mod artifacts;
 mod batches;
 mod fence;
 mod jobs;
+mod queues;
 mod restore;
 mod runs;
 mod schedule;
+mod webhooks;
 mod workflows;
 
 use std::ops::Range;
@@ -20,8 +22,10 @@ pub(crate) use self::api::Api;
 use self::artifacts::Artifacts;
 use self::batches::Batches;
 use self::jobs::Jobs;
+use self::queues::Queues;
 use self::runs::Runs;
 use self::schedule::Schedule;
+use self::webhooks::Webhooks;
 use self::workflows::Workflows;
 use crate::plan::{Plan, rest};
 
@@ -34,6 +38,8 @@ pub(crate) struct Clients {
     runs: Option<Arc<Runs>>,
     schedule: Option<Schedule>,
     artifacts: Option<Arc<Artifacts>>,
+    webhooks: Option<Arc<Webhooks>>,
+    queues: Option<Arc<Queues>>,
 }
 
 /// Those who bring work, and those who do it.
@@ -82,6 +88,8 @@ impl Clients {
             runs: plan.has_runs.then(|| Runs::new(api)),
             schedule: plan.has_schedule.then(|| Schedule::new(api)),
             artifacts: plan.has_artifacts.then(|| Artifacts::new(api)),
+            webhooks: plan.has_webhooks.then(|| Webhooks::new(api)),
+            queues: plan.has_queues.then(|| Queues::new(api)),
         }
     }
 
@@ -100,6 +108,12 @@ impl Clients {
         if let Some(schedule) = &self.schedule {
             schedule.prepare().await?;
         }
+        if let Some(webhooks) = &self.webhooks {
+            webhooks.prepare().await?;
+        }
+        if let Some(artifacts) = &self.artifacts {
+            artifacts.prepare().await;
+        }
         Ok(())
     }
 
@@ -114,6 +128,8 @@ impl Clients {
     pub(crate) fn start_newer(&self) {
         self.batches.iter().for_each(|batches| batches.start(&self.crew));
         self.runs.iter().for_each(|runs| runs.start(&self.crew));
+        self.webhooks.iter().for_each(|webhooks| webhooks.start(&self.crew));
+        self.queues.iter().for_each(|queues| queues.start(&self.crew));
     }
 
     /// Brings no more work, and waits until all that was brought has ended.
@@ -153,6 +169,12 @@ impl Clients {
         }
         if let Some(artifacts) = &self.artifacts {
             artifacts.judge().await;
+        }
+        if let Some(webhooks) = &self.webhooks {
+            webhooks.judge().await;
+        }
+        if let Some(queues) = &self.queues {
+            queues.judge().await;
         }
     }
 }
