@@ -1,10 +1,13 @@
 //! What workflows do, story by story. Every command is followed by every invariant.
 
+mod added;
+mod ended;
 mod lists;
 mod parts;
 mod rules3;
 mod rules9;
 mod signals;
+mod timers;
 mod undo;
 
 use bytes::Bytes;
@@ -298,64 +301,6 @@ fn a_workflow_whose_first_queue_takes_nothing_is_not_started() {
 }
 
 #[test]
-fn a_timer_that_is_longer_than_its_task_may_take_fails_it() {
-    let timer = |timeout_ms| {
-        with(task("t", &[]), |task| (task.action, task.timeout_ms) = (Action::Timer(500), Some(timeout_ms)))
-    };
-    for (timeout_ms, status) in [(100, Status::Failed), (500, Status::Succeeded), (900, Status::Succeeded)] {
-        let mut world = World::new();
-        let seq = world.start(new(vec![timer(timeout_ms)]));
-        world.tick(500);
-        assert_eq!(world.status(seq), status, "{timeout_ms}");
-    }
-}
-
-#[test]
-fn a_timer_fires_at_its_time_and_a_task_that_takes_too_long_fails() {
-    let mut world = World::new();
-    let timer = with(task("t", &[]), |task| task.action = Action::Timer(500));
-    let slow = with(task("s", &["t"]), |task| task.timeout_ms = Some(1_000));
-    let seq = world.start(new(vec![timer, slow]));
-    assert_eq!(world.task_state(seq, "t"), TaskState::Running);
-    world.tick(499);
-    assert!(world.ids().is_empty());
-    world.tick(1);
-    let slow = world.ids();
-    assert_eq!(slow.len(), 1);
-    world.tick(1_000);
-    assert_eq!(world.task_view(seq, "s").task.error.as_deref(), Some("timeout"));
-    assert_eq!(world.status(seq), Status::Failed);
-    assert!(world.job(slow[0].0.seq).cancel_requested);
-    world.done(&slow[0].0, "1");
-    assert_eq!(world.task_state(seq, "s"), TaskState::Failed, "it came too late");
-}
-
-#[test]
-fn a_task_that_is_late_for_want_of_workers_says_so() {
-    let mut world = World::new();
-    let seq = world.start(new(vec![with(task("s", &[]), |task| task.timeout_ms = Some(1_000))]));
-    world.tick(1_000);
-    assert_eq!(world.task_view(seq, "s").task.error.as_deref(), Some("timeout: no worker took its job"));
-}
-
-#[test]
-fn a_task_that_was_too_late_is_not_tried_again_beside_its_worker() {
-    let mut world = World::new();
-    let seq = world.start(new(vec![with(task("s", &[]), |task| task.timeout_ms = Some(1_000))]));
-    let first = world.ids();
-    world.at += 1_000;
-    assert_eq!(world.ended(Command::Tick), [[0, 1, 0]], "its worker failed it, whatever comes of the lease");
-    assert_eq!(refusal(&world.ask(Command::RetryWorkflow(seq))), Some(Code::Conflict));
-    world.done(&first[0].0, "\"old\"");
-    assert_eq!(world.status(seq), Status::Failed, "it came too late");
-    world.ask(Command::RetryWorkflow(seq));
-    assert_eq!(world.task_state(seq, "s"), TaskState::Ready);
-    let second = world.ids();
-    world.done(&second[0].0, "\"new\"");
-    assert_eq!(world.result(seq, "s").as_deref(), Some("\"new\""));
-}
-
-#[test]
 fn a_part_of_a_paused_workflow_is_not_resumed_alone() {
     let mut world = World::new();
     let seq = world.start(new(vec![with(task("sub", &[]), |task| {
@@ -431,55 +376,6 @@ fn a_task_without_a_result_is_null_in_what_its_sub_workflow_gives() {
 }
 
 #[test]
-fn a_running_task_adds_tasks_under_its_token_and_again_changes_nothing() {
-    let mut world = World::new();
-    let seq = world.start(new(vec![task("a", &[]), task("b", &["a"])]));
-    let a = world.ids();
-    let token = world.job(a[0].0.seq).lease_token;
-    let more = vec![task("n1", &[]), task("n2", &["n1", "a"])];
-    let add = |token, tasks| Command::AddTasks(Box::new(AddTasks { seq, job: None, task: None, token, tasks }));
-    assert_eq!(refusal(&world.ask(add(7, more.clone()))), Some(Code::LeaseLost));
-    assert!(matches!(world.ask(add(token, more.clone())), Reply::Workflow { .. }));
-    assert!(matches!(world.ask(add(token, more.clone())), Reply::Workflow { .. }));
-    assert_eq!(refusal(&world.ask(add(token, vec![task("n1", &["a"])]))), Some(Code::Conflict));
-    assert_eq!(refusal(&world.ask(add(token, vec![task("n3", &["nowhere"])]))), Some(Code::InvalidArgument));
-    world.done(&a[0].0, "1");
-    let mut order = world.work();
-    order.sort();
-    assert_eq!(order, ["b", "n1", "n2"]);
-    assert_eq!(world.status(seq), Status::Succeeded);
-    assert_eq!(refusal(&world.ask(add(token, more))), Some(Code::Conflict));
-}
-
-#[test]
-fn what_is_added_lies_no_deeper_than_what_is_there_from_the_start_and_has_a_name_of_its_own() {
-    let mut world = World::new();
-    let within = |inner: NewTask| {
-        with(task("sub", &[]), |task| {
-            let plan = Plan { tasks: vec![inner], on_failure: None };
-            task.action = Action::Workflow { template: None, plan, deadline_ms: None, defaults: Bytes::new() };
-        })
-    };
-    let deep = |levels: u8| (0..levels).fold(task("x", &[]), |inner, _| within(inner));
-    let mut workflow = new(vec![deep(5)]);
-    workflow.plan.on_failure = Some(Box::new(task("last", &[])));
-    world.start(workflow);
-    let jobs = world.ids();
-    let (seq, token) = (6, world.job(jobs[0].0.seq).lease_token);
-    let add = |seq, tasks| Command::AddTasks(Box::new(AddTasks { seq, job: None, task: None, token, tasks }));
-    assert_eq!(refusal(&world.ask(add(seq, vec![deep(4)]))), Some(Code::InvalidArgument));
-    assert!(matches!(world.ask(add(seq, vec![deep(3)])), Reply::Workflow { status: Status::Running, .. }));
-
-    let mut workflow = new(vec![task("a", &[])]);
-    workflow.plan.on_failure = Some(Box::new(task("last", &[])));
-    let seq = world.start(workflow);
-    let a = world.ids().into_iter().find(|(_, id)| id == "a").expect("a job");
-    let token = world.job(a.0.seq).lease_token;
-    let add = AddTasks { seq, job: None, task: None, token, tasks: vec![task("last", &[])] };
-    assert_eq!(refusal(&world.ask(Command::AddTasks(Box::new(add)))), Some(Code::Conflict));
-}
-
-#[test]
 fn what_an_expression_gives_a_template_lacks_none_of_its_defaults() {
     let mut world = World::new();
     let part = |id: &str, input: &str| {
@@ -495,18 +391,6 @@ fn what_an_expression_gives_a_template_lacks_none_of_its_defaults() {
     let given: Vec<String> = world.take().into_iter().map(|(_, _, payload)| payload).collect();
     let all = r#"{"lang":"en","list":[10,20,30],"n":2,"on":false}"#;
     assert_eq!(given, [all, r#"{"lang":"en","n":1}"#, "7"]);
-}
-
-#[test]
-fn a_workflow_that_is_too_late_fails() {
-    let mut world = World::new();
-    let mut workflow = new(vec![task("a", &[])]);
-    workflow.deadline = Some(When::In(1_000));
-    let seq = world.start(workflow);
-    world.tick(1_000);
-    let workflow = view::workflow(&world.rows, seq).expect("there");
-    assert_eq!((workflow.status, workflow.error.as_deref()), (Status::Failed, Some("deadline_exceeded")));
-    assert!(world.ids().is_empty());
 }
 
 #[test]
@@ -539,103 +423,4 @@ fn purged_and_cancelled_jobs_fail_their_tasks() {
     let job = world.task_view(seq, "a").task.job.expect("a job");
     world.ask(Command::Cancel(job));
     assert_eq!(world.status(seq), Status::Failed);
-}
-
-#[test]
-fn what_is_over_is_removed_when_it_was_kept_long_enough() {
-    let mut world = World::new();
-    let seq = world.start(new(vec![task("a", &[]), task("b", &["a"])]));
-    world.work();
-    world.tick(999_999);
-    assert_eq!(world.status(seq), Status::Succeeded);
-    world.tick(1);
-    assert_eq!(view::workflow(&world.rows, seq), None);
-    world.tick(7 * 86_400_000);
-    assert_eq!(view::next_due(&world.rows), None);
-}
-
-#[test]
-fn lists_are_newest_first_by_status_project_template_and_time() {
-    let mut world = World::new();
-    let mut seqs = Vec::new();
-    for n in 0..10u64 {
-        let mut workflow = new(vec![task("a", &[])]);
-        workflow.project = name(if n % 2 == 0 { "even" } else { "odd" });
-        let template = crate::workflow::TemplateRef { name: name("t"), version: 1, labels: None };
-        workflow.template = (n % 3 == 0).then_some(template);
-        seqs.push(world.start(workflow));
-        world.at += 10;
-    }
-    let jobs = world.ids();
-    world.done(&jobs[0].0, "1");
-    let all = |world: &World, filter: view::WorkflowFilter| {
-        let (mut found, mut before) = (Vec::new(), None);
-        loop {
-            let (page, next) = view::workflows(&world.rows, &filter, before, 2);
-            assert!(page.len() <= 2);
-            found.extend(page.iter().map(|workflow| workflow.seq));
-            before = next;
-            if before.is_none() {
-                return found;
-            }
-        }
-    };
-    let filter = view::WorkflowFilter::default;
-    assert_eq!(all(&world, filter()), [10, 9, 8, 7, 6, 5, 4, 3, 2, 1]);
-    assert_eq!(all(&world, view::WorkflowFilter { status: Some(Status::Succeeded), ..filter() }), [1]);
-    assert_eq!(all(&world, view::WorkflowFilter { project: Some(name("odd")), ..filter() }), [10, 8, 6, 4, 2]);
-    assert_eq!(all(&world, view::WorkflowFilter { template: Some(name("t")), ..filter() }), [10, 7, 4, 1]);
-    let both = view::WorkflowFilter { template: Some(name("t")), project: Some(name("even")), ..filter() };
-    assert_eq!(all(&world, both), [7, 1]);
-    let late = view::WorkflowFilter { started_after: Some(1_000_000 + 70), ..filter() };
-    assert_eq!(all(&world, late), [10, 9, 8]);
-}
-
-#[test]
-fn what_is_over_is_one_row_reads_as_before_and_goes_on_after_a_retry() {
-    let mut world = World::new();
-    let part = with(task("part", &["a"]), |task| {
-        let plan = Plan { tasks: vec![self::task("x", &[]), self::task("y", &["x"])], on_failure: None };
-        task.action = Action::Workflow { template: None, plan, deadline_ms: None, defaults: Bytes::new() };
-    });
-    let seq = world.start(new(vec![task("a", &[]), part, task("b", &["part"])]));
-    let of = |world: &World, seq: u64| {
-        let prefixes = super::PARTS.map(|tag| table::by_seq(tag, seq));
-        let is_part = |key: &&crate::Key| prefixes.iter().any(|one| key.as_slice().starts_with(one.as_slice()));
-        world.rows.keys().filter(is_part).count()
-    };
-    let jobs = world.ids();
-    world.done(&jobs[0].0, "1");
-    let child = world.task_view(seq, "part").task.child.expect("a part");
-    let jobs = world.ids();
-    world.done(&jobs[0].0, r#"{"x":1}"#);
-    let before = (world.task_view(seq, "a"), world.kinds(seq).len());
-    let jobs = world.ids();
-    world.dead(&jobs[0].0);
-    assert_eq!((world.status(seq), world.status(child)), (Status::Failed, Status::Failed));
-    assert_eq!((of(&world, seq), of(&world, child)), (0, 0));
-    assert_eq!(world.task_view(seq, "a"), before.0);
-    assert!(world.kinds(seq).len() > before.1 && world.kinds(seq).ends_with(&[EventKind::WorkflowFailed]));
-    assert_eq!(world.result(child, "x").as_deref(), Some(r#"{"x":1}"#));
-    assert_eq!(refusal(&world.ask(Command::CancelWorkflow(seq))), Some(Code::Conflict));
-    world.ask(Command::RetryWorkflow(seq));
-    assert!(of(&world, seq) > 10 && of(&world, child) > 5);
-    assert_eq!(world.work(), ["y", "b"]);
-    assert_eq!((world.status(seq), of(&world, seq), of(&world, child)), (Status::Succeeded, 0, 0));
-    assert_eq!(world.result(seq, "part").as_deref(), Some(r#"{"x":{"x":1},"y":"y"}"#));
-}
-
-#[test]
-fn a_retry_that_is_refused_since_a_worker_holds_a_job_leaves_everything_as_it_was() {
-    let mut world = World::new();
-    let seq = world.start(new(vec![task("a", &[]), task("b", &[])]));
-    let jobs = world.ids();
-    world.dead(&jobs[0].0);
-    assert_eq!(world.status(seq), Status::Failed);
-    assert_eq!(refusal(&world.ask(Command::RetryWorkflow(seq))), Some(Code::Conflict));
-    world.done(&jobs[1].0, "2");
-    assert_eq!(world.result(seq, "b").as_deref(), Some("2"), "the ack came first");
-    assert!(world.rows.contains_key(&table::by_seq(tag::PACKED, seq)), "packed when the last job is let go of");
-    world.ask(Command::RetryWorkflow(seq));
-    assert_eq!(world.ids().len(), 1);
 }

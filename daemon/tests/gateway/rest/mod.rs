@@ -1,5 +1,8 @@
 //! REST, as the contract tells it.
 
+mod queues;
+mod repeats;
+
 use std::time::{Duration, Instant};
 
 use http::{Method, StatusCode};
@@ -59,64 +62,6 @@ async fn a_worker_returns_its_result_with_its_ask_for_the_next_job() {
         assert!(before["lease_token"].is_u64(), "{given}");
     }
     assert_eq!(get("/api/v1/queues/chain").await.ok()["ready"], 1);
-}
-
-#[tokio::test]
-async fn a_key_makes_a_write_once_wherever_its_jobs_go() {
-    let keyed = |key: &'static str, body: serde_json::Value, node: usize| async move {
-        call_at(nodes()[node], Method::POST, "/api/v1/jobs", &[("idempotency-key", key)], body.to_string()).await
-    };
-    let plain = json!({"queue": "once", "payload": 1});
-    let spread =
-        json!({"jobs": (0..20).map(|n| json!({"queue": "once", "order_key": format!("k{n}")})).collect::<Vec<_>>()});
-    let narrow = json!({"queue": "once", "order_key": "k7"});
-    for (key, body) in [("plain", plain), ("spread", spread), ("narrow", narrow)] {
-        let first = keyed(key, body.clone(), 0).await;
-        assert_eq!(first.status, StatusCode::CREATED, "{}", first.text);
-        assert_eq!(keyed(key, body, 1).await.text, first.text);
-        for other in [json!({"queue": "once", "payload": 2}), json!({"queue": "once", "order_key": "other"})] {
-            let refused = keyed(key, other, 2).await;
-            assert_eq!((refused.status.as_u16(), refused.code().as_str()), (422, "idempotency_key_reuse"), "{key}");
-        }
-    }
-    assert_eq!(get("/api/v1/queues/once").await.ok()["ready"], 22);
-}
-
-#[tokio::test]
-async fn a_request_that_says_the_same_in_other_words_is_the_same_under_its_key() {
-    let keyed = async |body: &str| {
-        call_at(nodes()[0], Method::POST, "/api/v1/jobs", &[("idempotency-key", "words")], body.to_owned()).await
-    };
-    let first = keyed(r#"{"queue":"words","payload":{"a":1,"b":[2,3]}}"#).await;
-    assert_eq!(first.status, StatusCode::CREATED, "{}", first.text);
-    assert_eq!(keyed(r#"{ "payload": {"b": [2, 3], "a": 1}, "queue": "words" }"#).await.text, first.text);
-    assert_eq!(keyed(r#"{"queue":"words","payload":{"a":1,"b":[3,2]}}"#).await.code(), "idempotency_key_reuse");
-}
-
-#[tokio::test]
-async fn a_retry_that_is_repeated_gets_its_first_answer_though_what_was_retried_is_gone() {
-    put("/api/v1/queues/brief", "{}").await.ok();
-    let job = post("/api/v1/jobs", json!({"queue": "brief"}).to_string()).await.ok()["jobs"][0]["id"].take();
-    let workflow = json!({"retention_ms": 4_000, "tasks": [{"id": "a", "wait_signal": "never"}]}).to_string();
-    let workflow = post("/api/v1/workflows", workflow).await.ok()["id"].take();
-    for (what, id) in [("jobs", job), ("workflows", workflow)] {
-        let path = format!("/api/v1/{what}/{}", id.as_str().unwrap());
-        let retry = async || {
-            let key = [("idempotency-key", "again")];
-            call_at(nodes()[1], Method::POST, &format!("{path}/retry"), &key, "").await
-        };
-        post(&format!("{path}/cancel"), "").await.ok();
-        let first = retry().await.ok();
-        put("/api/v1/queues/brief", json!({"retention_ms": 1}).to_string()).await.ok();
-        post(&format!("{path}/cancel"), "").await.ok();
-        let until = Instant::now() + Duration::from_secs(20);
-        while get(&path).await.status != StatusCode::NOT_FOUND {
-            assert!(Instant::now() < until, "{path} is kept");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        assert_eq!(retry().await.ok(), first);
-        assert_eq!(post(&format!("{path}/retry"), "").await.code(), "not_found", "without a key it is looked for");
-    }
 }
 
 #[tokio::test]
@@ -180,26 +125,6 @@ async fn a_lease_waits_for_the_first_job_and_no_longer_than_it_may() {
 }
 
 #[tokio::test]
-async fn who_repeats_a_lease_under_its_key_gets_the_same_jobs() {
-    let lease = async |node: usize, body: &str| {
-        let key = [("idempotency-key", "lost")];
-        call_at(nodes()[node], Method::POST, "/api/v1/queues/relet/lease", &key, body.to_owned()).await
-    };
-    let body = r#"{"worker_id":"w","max":3,"wait_ms":100}"#;
-    assert_eq!(lease(0, body).await.ok()["jobs"], json!([]), "nothing was leased, so nothing is kept");
-    let jobs: Vec<_> = (0..6).map(|n| json!({"queue": "relet", "payload": n, "order_key": format!("k{n}")})).collect();
-    post("/api/v1/jobs", json!({"jobs": jobs}).to_string()).await.ok();
-    let first = lease(0, body).await;
-    let leased = first.ok()["jobs"].clone();
-    assert!(!leased.as_array().unwrap().is_empty(), "{}", first.text);
-    assert_eq!(lease(1, body).await.text, first.text);
-    assert_eq!(lease(2, r#"{"worker_id":"w","max":2}"#).await.code(), "idempotency_key_reuse");
-    let ack = json!({"acks": [{"id": leased[0]["id"], "lease_token": leased[0]["lease_token"]}]});
-    assert_eq!(post("/api/v1/jobs/ack", ack.to_string()).await.ok()["results"][0]["ok"], true);
-    assert_eq!(lease(1, body).await.text, first.text, "the first answer as it was");
-}
-
-#[tokio::test]
 async fn jobs_of_all_partitions_come_in_one_lease_even_without_a_wait() {
     let jobs: Vec<_> = (0..30).map(|n| json!({"queue": "wide", "order_key": format!("k{n}")})).collect();
     post("/api/v1/jobs", json!({"jobs": jobs}).to_string()).await.ok();
@@ -207,154 +132,6 @@ async fn jobs_of_all_partitions_come_in_one_lease_even_without_a_wait() {
     assert_eq!(leased["jobs"].as_array().unwrap().len(), 20);
     let leased = post("/api/v1/queues/wide/lease", r#"{"max":20,"wait_ms":5000}"#).await.ok();
     assert_eq!(leased["jobs"].as_array().unwrap().len(), 10);
-}
-
-#[tokio::test]
-async fn a_queue_is_configured_switched_swept_and_deleted() {
-    let config = put("/api/v1/queues/shop", r#"{"max_attempts":1,"lease_ms":60000,"agent_type":"clerk"}"#).await.ok();
-    assert_eq!((config["max_attempts"].as_u64(), config["ready"].as_u64()), (Some(1), Some(0)));
-    assert_eq!(put("/api/v1/queues/shop", r#"{"colour":1}"#).await.code(), "invalid_argument");
-    assert_eq!(put("/api/v1/queues/shop", "").await.ok()["max_attempts"], 5);
-    for (key, attempts, there) in [("one", 3, 3), ("two", 1, 1), ("one", 3, 1)] {
-        let (body, key) = (json!({"max_attempts": attempts}).to_string(), [("idempotency-key", key)]);
-        let told = call_at(nodes()[2], Method::PUT, "/api/v1/queues/shop", &key, body).await.ok();
-        assert_eq!(told["max_attempts"], attempts, "a repetition gets the first answer");
-        assert_eq!(get("/api/v1/queues/shop").await.ok()["max_attempts"], there, "and changes nothing");
-    }
-
-    let id = post("/api/v1/jobs", r#"{"queue":"shop"}"#).await.ok()["jobs"][0]["id"].as_str().unwrap().to_owned();
-    assert_eq!(post("/api/v1/queues/shop/pause", "").await.ok()["paused"], true);
-    assert_eq!(post("/api/v1/queues/shop/lease", r#"{"wait_ms":100}"#).await.ok()["jobs"], json!([]));
-    assert_eq!(get(&format!("/api/v1/jobs/{id}/why")).await.ok()["reason"], "paused");
-    assert_eq!(post("/api/v1/queues/shop/drain", "").await.ok()["draining"], true);
-    assert_eq!(post("/api/v1/jobs", r#"{"queue":"shop"}"#).await.code(), "conflict");
-    assert_eq!(
-        post("/api/v1/queues/shop/resume", "").await.ok(),
-        json!({"name":"shop","paused":false,"draining":false})
-    );
-
-    let leased = post("/api/v1/queues/shop/lease", r#"{"wait_ms":2000}"#).await.ok();
-    let token = &leased["jobs"][0]["lease_token"];
-    let nack = json!({"nacks": [{"id": id, "lease_token": token, "error": {"why": "broken"}}]});
-    assert_eq!(post("/api/v1/jobs/nack", nack.to_string()).await.ok()["results"][0]["ok"], true);
-    let job = get(&format!("/api/v1/jobs/{id}")).await.ok();
-    assert_eq!(job["error"], r#"{"why":"broken"}"#);
-    let failed = &job["failed_attempts"][0];
-    assert_eq!(
-        (&failed["attempt"], &failed["error"], &failed["ended_at"]),
-        (&json!(1), &job["error"], &job["finished_at"])
-    );
-    assert_eq!(get("/api/v1/queues/shop").await.ok()["dead"], 1);
-    assert_eq!(call_at(nodes()[0], Method::DELETE, "/api/v1/queues/shop", &[], "").await.code(), "conflict");
-    assert_eq!(post("/api/v1/queues/shop/redrive", "").await.ok(), json!({"redriven": 1}));
-    assert_eq!(post("/api/v1/queues/shop/purge", "").await.ok(), json!({"purged": 1}));
-    assert_eq!(get(&format!("/api/v1/jobs/{id}")).await.code(), "not_found");
-    assert_eq!(call_at(nodes()[0], Method::DELETE, "/api/v1/queues/shop", &[], "").await.status.as_u16(), 204);
-    assert_eq!(get("/api/v1/queues/shop").await.code(), "not_found");
-}
-
-/// Has a job of the queue done; its id.
-async fn finished_job(queue: &str) -> String {
-    let job = json!({"queue": queue}).to_string();
-    let id = post("/api/v1/jobs", job).await.ok()["jobs"][0]["id"].as_str().unwrap().to_owned();
-    let leased = post(&format!("/api/v1/queues/{queue}/lease"), r#"{"wait_ms":5000}"#).await.ok();
-    let ack = json!({"acks": [{"id": id, "lease_token": leased["jobs"][0]["lease_token"]}]});
-    assert_eq!(post("/api/v1/jobs/ack", ack.to_string()).await.ok()["results"][0]["ok"], true);
-    id
-}
-
-#[tokio::test]
-async fn a_deleted_queue_is_gone_though_its_finished_jobs_are_kept_and_is_there_again_by_its_use() {
-    for (queue, configured) in [("over", true), ("over-by-use", false)] {
-        let path = format!("/api/v1/queues/{queue}");
-        if configured {
-            put(&path, r#"{"lease_ms":9000}"#).await.ok();
-        }
-        let id = finished_job(queue).await;
-        assert_eq!(get(&path).await.status, StatusCode::OK, "{queue}");
-        let delete = async |key| call_at(nodes()[0], Method::DELETE, &path, &[("idempotency-key", key)], "").await;
-        assert_eq!(delete("first").await.status, StatusCode::NO_CONTENT, "{queue}");
-        assert_eq!(get(&path).await.code(), "not_found", "{queue}");
-        let listed = get("/api/v1/queues?limit=1000&consistency=linearizable").await.text;
-        assert!(!listed.contains(&format!("\"{queue}\"")), "{listed}");
-        assert_eq!(get(&format!("/api/v1/jobs/{id}")).await.ok()["state"], "succeeded");
-        assert_eq!(delete("first").await.status, StatusCode::NO_CONTENT, "{queue}: the first answer comes again");
-        assert_eq!(delete("second").await.code(), "not_found", "{queue}");
-
-        finished_job(queue).await;
-        let again = get(&path).await.ok();
-        assert_eq!(again["lease_ms"], 30_000, "{queue}: it is as one that nobody configured");
-        assert_eq!(delete("first").await.status, StatusCode::NO_CONTENT, "{queue}");
-        assert_eq!(get(&path).await.status, StatusCode::OK, "{queue}: what is repeated does nothing more");
-        assert_eq!(delete("third").await.status, StatusCode::NO_CONTENT, "{queue}");
-        assert_eq!(get(&path).await.code(), "not_found", "{queue}");
-    }
-}
-
-#[tokio::test]
-async fn a_full_queue_refuses_and_why_tells_of_missing_workers() {
-    put("/api/v1/queues/small", r#"{"max_ready":2}"#).await.ok();
-    let id = post("/api/v1/jobs", r#"{"queue":"small"}"#).await.ok()["jobs"][0]["id"].as_str().unwrap().to_owned();
-    let behind = post("/api/v1/jobs", r#"{"queue":"small"}"#).await.ok()["jobs"][0]["id"].as_str().unwrap().to_owned();
-    let refused = post("/api/v1/jobs", r#"{"queue":"small"}"#).await;
-    assert_eq!((refused.status.as_u16(), refused.code().as_str()), (429, "queue_full"));
-    for id in [&id, &behind] {
-        assert_eq!(get(&format!("/api/v1/jobs/{id}/why")).await.ok()["reason"], "no_workers");
-    }
-    let cancelled = post(&format!("/api/v1/jobs/{id}/cancel"), "").await.ok();
-    assert_eq!(cancelled, json!({"id": id, "state": "cancelled"}));
-    assert_eq!(post(&format!("/api/v1/jobs/{id}/retry"), "").await.ok()["state"], "ready");
-}
-
-#[tokio::test]
-async fn a_batch_that_one_partition_refuses_leaves_nothing_and_its_key_is_good_for_another_try() {
-    // The keys have different homes, and so the calls span different partitions.
-    for key in ["a", "b", "c", "d"] {
-        let (open, full) = (format!("open-{key}"), format!("full-{key}"));
-        put(&format!("/api/v1/queues/{full}"), r#"{"max_ready":1}"#).await.ok();
-        let first = post("/api/v1/jobs", json!({"queue": full}).to_string()).await.ok()["jobs"][0]["id"].clone();
-        let batch = |payload| json!({"jobs": [{"queue": open, "payload": payload}, {"queue": full}, {"queue": open}]});
-        let enqueue = async |payload: u8| {
-            let headers = [("idempotency-key", key)];
-            call_at(nodes()[0], Method::POST, "/api/v1/jobs", &headers, batch(payload).to_string()).await
-        };
-        assert_eq!(enqueue(1).await.code(), "queue_full");
-        assert_eq!(post("/api/v1/jobs", batch(1).to_string()).await.code(), "queue_full");
-        let left = get(&format!("/api/v1/jobs?queue={open}&consistency=linearizable")).await.ok()["jobs"].clone();
-        assert_eq!(left, json!([]), "{key}");
-
-        post(&format!("/api/v1/jobs/{}/cancel", first.as_str().unwrap()), "").await.ok();
-        let made = enqueue(2).await.ok();
-        for job in made["jobs"].as_array().unwrap() {
-            let id = job["id"].as_str().unwrap();
-            assert_eq!(
-                get(&format!("/api/v1/jobs/{id}?consistency=linearizable")).await.ok()["state"],
-                "ready",
-                "{key}"
-            );
-        }
-        assert_eq!(enqueue(2).await.ok(), made, "{key}");
-        assert_eq!(enqueue(1).await.code(), "idempotency_key_reuse");
-    }
-}
-
-#[tokio::test]
-async fn one_key_stands_for_one_ack_whatever_partitions_its_jobs_are_in() {
-    let jobs: Vec<Value> = (0..12).map(|n| json!({"queue": "acked", "order_key": n.to_string()})).collect();
-    post("/api/v1/jobs", json!({"jobs": jobs}).to_string()).await.ok();
-    let ack = async |job: &Value| {
-        let acks = json!({"acks": [{"id": job["id"], "lease_token": job["lease_token"]}]}).to_string();
-        call_at(nodes()[0], Method::POST, "/api/v1/jobs/ack", &[("idempotency-key", "acks")], acks).await
-    };
-    let leased = post("/api/v1/queues/acked/lease", r#"{"max":12}"#).await.ok()["jobs"].clone();
-    let (first, others) = leased.as_array().unwrap().split_first().unwrap();
-    let answer = ack(first).await.ok();
-    assert_eq!(answer["results"][0]["ok"], true);
-    assert!(others.len() > 5);
-    for job in others {
-        assert_eq!(ack(job).await.code(), "idempotency_key_reuse");
-    }
-    assert_eq!(ack(first).await.ok(), answer);
 }
 
 #[tokio::test]
@@ -535,23 +312,6 @@ async fn a_filter_without_a_value_is_none() {
 }
 
 #[tokio::test]
-async fn a_lease_under_a_key_that_stands_for_another_one_acknowledges_nothing() {
-    let job = r#"{"queue":"reused"}"#;
-    post("/api/v1/jobs", format!(r#"{{"jobs":[{job},{job},{job}]}}"#)).await.ok();
-    let path = "/api/v1/queues/reused/lease";
-    let lease = async |acks: Value| {
-        let body = json!({"worker_id": "w", "max": 1, "wait_ms": 2_000, "acks": acks}).to_string();
-        call_at(nodes()[0], Method::POST, path, &[("idempotency-key", "one-lease")], body).await
-    };
-    let held = post(path, r#"{"worker_id":"w","max":2,"wait_ms":2000}"#).await.ok()["jobs"].clone();
-    let ack = |place: usize| json!([{"id": held[place]["id"], "lease_token": held[place]["lease_token"]}]);
-    assert_eq!(lease(ack(0)).await.ok()["jobs"].as_array().unwrap().len(), 1);
-    assert_eq!(lease(ack(1)).await.code(), "idempotency_key_reuse");
-    let id = held[1]["id"].as_str().unwrap();
-    assert_eq!(get(&format!("/api/v1/jobs/{id}")).await.ok()["state"], "leased");
-}
-
-#[tokio::test]
 async fn a_worker_that_only_prolongs_its_lease_is_there_and_known_to_work_at_whatever_node() {
     post("/api/v1/jobs", r#"{"queue":"long-work"}"#).await.ok();
     let lease = r#"{"worker_id":"long-worker","max":1,"wait_ms":2000}"#;
@@ -623,15 +383,4 @@ async fn the_next_attempt_is_given_how_far_the_last_one_came_and_why_it_failed()
     post("/api/v1/jobs/nack", json!({"nacks": [nack]}).to_string()).await.ok();
     let second = lease().await;
     assert_eq!((&second["progress"], &second["error"]), (&json!({"page": 7}), &json!("out of paper")));
-}
-
-#[tokio::test]
-async fn a_key_in_quotes_and_the_same_without_them_are_one() {
-    let enqueue = async |key: &str| {
-        let headers = [("idempotency-key", key)];
-        let made = call_at(nodes()[0], Method::POST, "/api/v1/jobs", &headers, r#"{"queue":"quoted"}"#).await.ok();
-        made["jobs"][0]["id"].clone()
-    };
-    assert_eq!(enqueue(r#""8e03978e-40d5""#).await, enqueue("8e03978e-40d5").await);
-    assert_ne!(enqueue("other").await, enqueue("8e03978e-40d5").await);
 }

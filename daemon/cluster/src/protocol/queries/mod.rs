@@ -1,4 +1,6 @@
-//! What may be asked of one group's state. Those that are marked so are asked of the meta group.
+//! What may be asked of one group's state. Those for the meta group alone are in `meta`.
+
+mod meta;
 
 use bravo_model::artifact::ArtifactPath;
 use bravo_model::command::{Idempotency, ListFilter, NodeRecord, QueueDefinition};
@@ -12,6 +14,10 @@ use bravo_model::workflow::TaskState;
 use bravo_model::{Name, Reply, Time, quota, view, webhook};
 use serde::{Deserialize, Serialize};
 
+pub use self::meta::{
+    AllWebhooks, Audit, Definition, Definitions, Key, Keys, Lifecycle, LinkSecret, Nodes, Quota, Quotas, ScalingEvents,
+    Scalings, Template, Templates, Webhook, Webhooks,
+};
 use super::answers::{
     ArtifactsPage, AuditPage, EventsRead, ItemsRead, JobRead, JobsPage, JournalRead, LeasesLeft, QueueCounts,
     ScheduleRead, TaskRead, TemplateRead, TemplatesRead, WorkflowRead, WorkflowsPage,
@@ -225,37 +231,6 @@ pub struct Lendable {
     pub queue: Name,
 }
 
-/// Meta: one queue's definition, if it has one.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Definition {
-    /// The queue.
-    pub name: Name,
-}
-
-/// Meta: all queue definitions.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Definitions;
-
-/// Meta: the nodes.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Nodes;
-
-/// Meta: all templates, unless they are as the asker knows them.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Templates {
-    /// How many changes the asker knows of.
-    pub known_changes: u64,
-}
-
-/// Meta: one version of a template.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Template {
-    /// The template.
-    pub name: Name,
-    /// The newest if none is named.
-    pub version: Option<u32>,
-}
-
 /// A workflow, with as many of its tasks as fit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Workflow {
@@ -379,86 +354,13 @@ pub struct Claimed {
     pub keys: Vec<(Name, Name, String)>,
 }
 
-/// Meta: one webhook, if it is there.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Webhook {
-    /// Its project.
-    pub project: Name,
-    /// Its name.
-    pub name: Name,
-}
-
-/// Meta: the webhooks of a project.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Webhooks {
-    /// The project.
-    pub project: Name,
-}
-
-/// Meta: what partitions are to know of all webhooks.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct AllWebhooks;
-
 /// What the partition knows of webhooks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Subscriptions;
 
-/// Meta: a project's lifecycle rules, if it has any.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Lifecycle {
-    /// The project.
-    pub project: Name,
-}
-
 /// All projects' lifecycle rules.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Lifecycles;
-
-/// Meta: one API key, if it is there.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Key {
-    /// The key.
-    pub id: Name,
-}
-
-/// Meta: all API keys.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Keys;
-
-/// Meta: a project's quota, if it has one.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Quota {
-    /// The project.
-    pub project: Name,
-}
-
-/// Meta: all quotas.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Quotas;
-
-/// Meta: a page of the audit log.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Audit {
-    /// Behind this number.
-    pub after: u64,
-    /// Not before this time.
-    pub since: Time,
-    /// Of this actor only.
-    pub actor: Option<String>,
-    /// At most this many.
-    pub limit: u32,
-}
-
-/// Meta: all scaling policies.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Scalings;
-
-/// Meta: the events that were announced to scaling.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ScalingEvents {
-    /// Of one type of agents, or of all.
-    pub agent_type: Option<Name>,
-}
 
 /// What is known of the work that becomes ready in the next slots of time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -503,10 +405,6 @@ pub struct Question {
     /// That of this wait alone.
     pub wait: Option<u32>,
 }
-
-/// Meta: what signs links.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct LinkSecret;
 
 /// Was sent by no release. Its number stays taken.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -4,21 +4,23 @@
 //! version. Variants are only ever added at the end, and are proposed when the group's [`rules`](crate::rules) have them. A replica that
 //! meets a command which its build does not know ends there: to pass it over would lead to another state.
 
-use std::collections::BTreeMap;
+mod jobs;
+mod leases;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+pub use self::jobs::{Eta, NewJob, UNIQUE_WHILE_KEPT, When};
+pub use self::leases::{Ack, Extend, Lease, Lend, Nack, Sticky};
 use crate::Time;
 use crate::artifact::{ArtifactPath, PutArtifact};
 use crate::audit::NewEntry;
 use crate::bulk;
 pub use crate::envelope::{Envelope, Idempotency};
 use crate::id::Name;
-use crate::job::{JobState, Payload};
+use crate::job::JobState;
 use crate::key::NewKey;
 use crate::lifecycle::{Lifecycle, Rule, Stay, VersionId};
-use crate::limits;
 use crate::placement;
 use crate::queue::QueueConfig;
 use crate::quota::Quota;
@@ -31,9 +33,6 @@ use crate::schedule::{NewSchedule, Timetables};
 use crate::template::{Expected, PutTemplate};
 use crate::webhook::{PutWebhook, Subscription};
 use crate::workflow::{NewTask, NewWorkflow, TaskRef};
-
-/// Rules 4: as [`NewJob::unique_for_ms`], the key holds until its job is removed.
-pub const UNIQUE_WHILE_KEPT: u64 = u64::MAX;
 
 /// The payload of one Raft log entry: whatever commands arrived while the last one was on its way.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -317,23 +316,6 @@ pub enum Command {
     BeginPlaced(placement::Plan),
 }
 
-/// Leases of a queue whose limits hold at its home, for jobs that are in another partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lend {
-    /// The queue.
-    pub queue: Name,
-    /// The other partition.
-    pub to: u16,
-    /// The last entry that it had applied when it said this; what it said before that does not count any more.
-    pub as_of: u64,
-    /// Leases that it holds.
-    pub held: u64,
-    /// Of those that it was lent, so many found no job: what the queue's rate gave for them comes back.
-    pub unused: u32,
-    /// More that it wants.
-    pub max: u32,
-}
-
 /// What a template makes of the input of a sub-workflow.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreparedInput {
@@ -365,189 +347,6 @@ pub struct AddTasks {
     pub token: u64,
     /// What is to be done. A task that is there already, exactly so, is left alone.
     pub tasks: Vec<NewTask>,
-}
-
-/// A job as it is asked for.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct NewJob {
-    /// The queue it goes to.
-    pub queue: Name,
-    /// The project it belongs to.
-    pub project: Name,
-    /// What the worker gets.
-    pub payload: Payload,
-    /// 0 to 9.
-    pub priority: u8,
-    /// When it may first be delivered: a time, or a delay from now.
-    pub run_at: Option<When>,
-    /// When it is too late: a time, or a span from now.
-    pub deadline: Option<When>,
-    /// Overrides the queue's.
-    pub max_attempts: Option<u32>,
-    /// See [`crate::job::Job::unique_key`].
-    pub unique_key: Option<String>,
-    /// How long the unique key holds, or [`UNIQUE_WHILE_KEPT`]; until the job is final if absent.
-    pub unique_for_ms: Option<u64>,
-    /// See [`crate::job::Job::order_key`].
-    pub order_key: Option<String>,
-    /// See [`crate::job::Job::concurrency_key`].
-    pub concurrency_key: Option<String>,
-    /// See [`crate::job::Job::fairness_key`].
-    pub fairness_key: Option<String>,
-    /// JSON object text.
-    pub metadata: Bytes,
-    /// The workflow it is a step of.
-    pub workflow: Option<Name>,
-    /// See [`crate::job::Job::requirements`].
-    pub requirements: BTreeMap<String, String>,
-    /// See [`crate::job::Job::sticky_key`].
-    pub sticky_key: Option<String>,
-    /// What its caller is told of its start: [`crate::reply::Enqueued::eta`].
-    pub eta: Option<Eta>,
-}
-
-/// When a job is expected to start, from the moment when it was enqueued.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Eta {
-    /// Half of such jobs wait no longer, in milliseconds.
-    pub p50_ms: u64,
-    /// 19 of 20 wait no longer.
-    pub p95_ms: u64,
-}
-
-impl NewJob {
-    /// A job of the usual priority that may be delivered at once, without keys, bounds of its own or metadata.
-    pub fn new(queue: Name, project: Name, payload: Payload) -> Self {
-        Self {
-            queue,
-            project,
-            payload,
-            priority: limits::PRIORITY_DEFAULT,
-            run_at: None,
-            deadline: None,
-            max_attempts: None,
-            unique_key: None,
-            unique_for_ms: None,
-            order_key: None,
-            concurrency_key: None,
-            fairness_key: None,
-            metadata: Bytes::new(),
-            workflow: None,
-            requirements: BTreeMap::new(),
-            sticky_key: None,
-            eta: None,
-        }
-    }
-}
-
-/// A point in time, absolute or from the moment the command is stamped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum When {
-    /// On the state's clock.
-    At(Time),
-    /// Milliseconds from the stamp.
-    In(u64),
-}
-
-/// Asks for ready jobs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lease {
-    /// The queue.
-    pub queue: Name,
-    /// Who will hold them.
-    pub worker: Name,
-    /// At most this many.
-    pub max: u32,
-    /// At most this many bytes of payloads, metadata, progress and errors, but at least one job.
-    pub bytes_max: u32,
-    /// Overrides the queue's.
-    pub lease_ms: Option<u64>,
-    /// Jobs of this project only.
-    pub project: Option<Name>,
-    /// What the worker is: it gets jobs whose requirements are among these.
-    pub labels: BTreeMap<String, String>,
-    /// Which jobs with a sticky key look for this worker; none: it takes any.
-    pub sticky: Option<Sticky>,
-    /// Where the queue's limits hold at its home: leases that this partition may hold afterwards, by what that lent.
-    pub held_max: u64,
-}
-
-impl Lease {
-    /// Asks for up to `max` jobs of any project that require nothing, whatever their payloads' size.
-    pub fn new(queue: Name, worker: Name, max: u32) -> Self {
-        Self {
-            queue,
-            worker,
-            max,
-            bytes_max: u32::MAX,
-            lease_ms: None,
-            project: None,
-            labels: BTreeMap::new(),
-            sticky: None,
-            held_max: 0,
-        }
-    }
-
-    /// Whether the jobs in a slot of a lane look for this worker, or for nobody.
-    pub(crate) fn is_sought(&self, slot: u8, requires: bool) -> bool {
-        let Some((sticky, bit)) = self.sticky.zip(slot.checked_sub(1)) else { return true };
-        let slots = if requires { sticky.alike } else { sticky.slots };
-        slots.checked_shr(bit.into()).unwrap_or(0) & 1 == 1
-    }
-}
-
-/// Which jobs with a sticky key look for a worker. Bit `n` stands for the keys of slot `n` (see
-/// [`crate::sticky_slot`]). Which worker a slot looks for is for the asker to say; the state only holds
-/// its jobs back from others for a while.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sticky {
-    /// Slots that look for this worker, of all workers of the queue.
-    pub slots: u64,
-    /// Slots that look for it of the workers with its labels: these count for jobs that require something.
-    pub alike: u64,
-    /// How long a ready job waits for the worker that it looks for before anybody may have it.
-    pub wait_ms: u64,
-}
-
-/// Ends a lease with success.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ack {
-    /// The job.
-    pub seq: u64,
-    /// The lease.
-    pub token: u64,
-    /// Kept with the job.
-    pub result: Option<Payload>,
-}
-
-/// Ends a lease with failure.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Nack {
-    /// The job.
-    pub seq: u64,
-    /// The lease.
-    pub token: u64,
-    /// Kept with the job.
-    pub error: Option<String>,
-    /// Overrides the backoff.
-    pub retry_in_ms: Option<u64>,
-    /// No further attempt.
-    pub dead: bool,
-    /// The worker gives the job back, or never got it: nobody failed, and there is one attempt more.
-    pub released: bool,
-}
-
-/// Prolongs a lease.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Extend {
-    /// The job.
-    pub seq: u64,
-    /// The lease.
-    pub token: u64,
-    /// From now; the length of the lease if absent.
-    pub lease_ms: Option<u64>,
-    /// JSON text.
-    pub progress: Option<Bytes>,
 }
 
 /// A queue as the meta group defines it.
@@ -609,50 +408,4 @@ pub struct ListFilter {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::envelope::ENVELOPE_VERSION;
-    use crate::lifecycle::{Stay, VersionId};
-    use crate::restore::Step;
-    use crate::testing::name;
-
-    /// Logs on disk have the numbers: one that is put in between makes all behind it mean something else.
-    #[test]
-    fn commands_keep_their_numbers() {
-        let id = VersionId { artifact: [0; 16], version: 1, made_at: 0 };
-        let numbered = [
-            (0, Command::Enqueue(Vec::new())),
-            (5, Command::Cancel(0)),
-            (11, Command::Tick),
-            (13, Command::Marker(0)),
-            (16, Command::DeleteQueue(name("q"))),
-            (23, Command::CancelWorkflow(0)),
-            (30, Command::DeleteSchedule(name("s"))),
-            (37, Command::ForgetWebhook { project: name("p"), name: name("w"), version: 0 }),
-            (41, Command::MoveVersion { id, to: Stay::default() }),
-            (45, Command::AppendAudit(Vec::new())),
-            (47, Command::DeleteQuota(name("p"))),
-            (49, Command::DeleteScaling(name("coder"))),
-            (51, Command::Restore(Restore { backup: [0; 16], step: Step::Check })),
-            (55, Command::KeepLeases(Vec::new())),
-            (56, Command::ServedElsewhere { queue: name("q"), lanes: Vec::new() }),
-            (57, Command::Prepared(Box::new(PreparedInput { at: TaskRef::whole(1, 0), of: [0; 16], input: Ok(None) }))),
-            (58, Command::Lend(Lend { queue: name("q"), to: 0, as_of: 0, held: 0, unused: 0, max: 0 })),
-            (59, Command::Raise(Rules::default())),
-            (60, Command::PauseGroup(true)),
-            (61, Command::SetTimetables(Timetables { release: String::new(), schedules: Vec::new() })),
-            (62, Command::Journal(Vec::new())),
-            (63, Command::Park(Vec::new())),
-            (66, Command::RetryFrom(run::Retry { seq: 0, from: String::new() })),
-            (68, Command::SetLinkSecret(run::LinkSecret([0; 32]))),
-            (72, Command::ChangeEach(bulk::Action::Cancel, Vec::new())),
-            (75, Command::ScalingEvents(crate::scaling_event::Change::Score(Vec::new()))),
-            (76, Command::PutPlacement { rules: Vec::new(), expected: None }),
-            (77, Command::BeginPlaced(placement::Plan { number: 0, partitions: Vec::new() })),
-        ];
-        for (number, command) in numbered {
-            let bytes = Envelope::plain(command.clone()).encode();
-            assert_eq!(bytes[..3], [ENVELOPE_VERSION, 0, number], "{command:?}");
-        }
-    }
-}
+mod tests;
