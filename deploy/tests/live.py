@@ -66,7 +66,10 @@ def a_node_that_lost_its_disk_comes_back_by_itself_under_a_new_id(release: Relea
 def nodes_leave_one_by_one_and_nobody_is_refused(release: Release) -> None:
     before, sizes = release.uids(), [5]
     release.helm("upgrade", nodes=3)
-    while not release.has_members(3):
+    is_done = False
+    while not is_done:
+        # Asked first, so that the last size is read after the last node has left.
+        is_done = release.has_members(3)
         release.bravo("job", "enqueue", "--queue", "mail", "--payload", "{}")
         sizes.append(len(release.bravo("cluster", "status")["nodes"]))
     assert release.uids().items() <= before.items()
