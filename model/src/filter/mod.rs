@@ -57,7 +57,16 @@ pub(crate) enum Test {
     /// On this side of the value, or equal to it if so said.
     Beyond(Ordering, bool, String),
     /// The same of a value that is a number.
-    BeyondNumber(Ordering, bool, f64),
+    BeyondNumber(Ordering, bool, Amount),
+    /// The same of a value that is a time from now; only dates pass.
+    BeyondTime(Ordering, bool, Time),
+}
+
+/// A finite number. Whole ones are kept exactly: ids and nanoseconds have more digits than a float.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Amount {
+    nearest: f64,
+    whole: Option<i128>,
 }
 
 impl Filter {
@@ -164,7 +173,10 @@ impl Test {
             Self::Contains(part) => text.to_lowercase().contains(part),
             Self::Beyond(side, or_equal, value) => is_beyond(text.cmp(value), *side, *or_equal),
             Self::BeyondNumber(side, or_equal, value) => {
-                number(text).is_some_and(|number| is_beyond(number.total_cmp(value), *side, *or_equal))
+                Amount::read(text).is_some_and(|amount| is_beyond(amount.compare(value), *side, *or_equal))
+            }
+            Self::BeyondTime(side, or_equal, value) => {
+                time::date(text).is_some_and(|at| is_beyond(at.cmp(value), *side, *or_equal))
             }
         }
     }
@@ -172,12 +184,22 @@ impl Test {
     /// The same for texts, of which those that are numbers are compared as such.
     fn for_texts(self) -> Self {
         match self {
-            Self::Beyond(side, or_equal, value) => match number(&value) {
+            Self::Beyond(side, or_equal, value) => match Amount::read(&value) {
                 Some(number) => Self::BeyondNumber(side, or_equal, number),
                 None => Self::Beyond(side, or_equal, value),
             },
             other => other,
         }
+    }
+
+    /// The same for the values of metadata, which may be dates too.
+    fn for_values(self, now: Time) -> Self {
+        if let Self::Beyond(side, or_equal, value) = &self
+            && let Some(at) = time::from_now(value, now)
+        {
+            return Self::BeyondTime(*side, *or_equal, at);
+        }
+        self.for_texts()
     }
 
     fn passes_json(&self, value: Option<&serde_json::value::RawValue>) -> bool {
@@ -189,9 +211,18 @@ impl Test {
     }
 }
 
-/// A finite number; adding zero takes the sign off `-0`.
-fn number(text: &str) -> Option<f64> {
-    text.parse::<f64>().ok().filter(|number| number.is_finite()).map(|number| number + 0.0)
+impl Amount {
+    /// Adding zero takes the sign off `-0`.
+    fn read(text: &str) -> Option<Self> {
+        let nearest = text.parse::<f64>().ok().filter(|number| number.is_finite())? + 0.0;
+        Some(Self { nearest, whole: text.parse().ok() })
+    }
+
+    fn compare(&self, other: &Self) -> Ordering {
+        self.whole
+            .zip(other.whole)
+            .map_or_else(|| self.nearest.total_cmp(&other.nearest), |(own, other)| own.cmp(&other))
+    }
 }
 
 fn is_beyond(order: Ordering, side: Ordering, or_equal: bool) -> bool {

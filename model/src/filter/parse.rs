@@ -131,10 +131,10 @@ impl Parser<'_> {
 
     fn condition(&self, name: &str, test: Test) -> Parsed {
         if let Some(attribute) = name.strip_prefix("attributes.").filter(|name| !name.is_empty()) {
-            return Ok(Condition::Attribute(attribute.to_owned(), test.for_texts()));
+            return Ok(Condition::Attribute(attribute.to_owned(), test.for_values(self.now)));
         }
         if let Some(path) = name.strip_prefix("metadata.").filter(|path| !path.is_empty()) {
-            return Ok(Condition::Metadata(path.split('.').map(str::to_owned).collect(), test.for_texts()));
+            return Ok(Condition::Metadata(path.split('.').map(str::to_owned).collect(), test.for_values(self.now)));
         }
         match field::named(self.kind, name) {
             Some(Field::Id) => self.ids(test),
@@ -209,7 +209,9 @@ fn numbers(name: &str, field: Number, test: Test, what: &str, read: impl Fn(&str
     let never = || Condition::Any(Vec::new());
     Ok(match test {
         Test::Exists => within(0..=u64::MAX),
-        Test::Contains(_) | Test::BeyondNumber(..) => return Err(format!("{name} is no text, and does not go with ~")),
+        Test::Contains(_) | Test::BeyondNumber(..) | Test::BeyondTime(..) => {
+            return Err(format!("{name} is no text, and does not go with ~"));
+        }
         Test::OneOf(values) => {
             let each = values.iter().map(|value| read(value).map(|number| within(number..=number)));
             joined(each.collect::<Parsed<_>>()?, Condition::Any)

@@ -11,7 +11,8 @@ const NOW: Time = 1_769_860_800_000;
 
 fn job() -> Job {
     let metadata = r#"{"kind": 3, "a": {"b": "deep"}, "none": null,
-        "attributes": {"customer": "Acme Inc", "user.id": 17, "tags": ["x", "y"], "vip": true, "q": "a\"b"}}"#;
+        "attributes": {"customer": "Acme Inc", "user.id": 17, "tags": ["x", "y"], "vip": true, "q": "a\"b",
+            "due": "2026-01-31T15:00:00+02:00", "day": "2026-01-30", "order": 1234567890123456789}}"#;
     Job {
         seq: 7,
         queue: name("mail"),
@@ -48,6 +49,10 @@ fn each_form_of_condition_takes_what_it_says() {
         ("attributes.customer = \"Acme Inc\"", "attributes.customer = acme"),
         ("attributes.customer ~ acme", "attributes.kind exists"),
         ("attributes.user.id = 17 and attributes.user.id > 9", "attributes.customer > 9"),
+        ("attributes.due > now and attributes.due < +2h", "attributes.due < now or attributes.due > +2h"),
+        ("metadata.attributes.day < -1d", "attributes.customer < now or attributes.order < now"),
+        ("attributes.order > 1234567890123456788", "attributes.order <= 1234567890123456700"),
+        ("attributes.user.id < 17.5", "attributes.user.id > 1.7e1"),
         ("attributes.tags = y", "attributes.tags != y"),
         ("attributes.vip = true", "attributes.vip = false"),
         (r#"attributes.q = "a\"b""#, r#"attributes.q = 'a\"b'"#),
@@ -77,6 +82,7 @@ fn what_is_wrong_is_said() {
         ("queue = 'a", "a text lacks its closing '"),
         ("! queue = a", "stands alone"),
         ("enqueued_at > 2h", "enqueued_at takes a time such as -2h"),
+        ("enqueued_at > 27-01-15", "enqueued_at takes a time such as -2h"),
         ("attempt = many", "attempt takes a whole number, not \"many\""),
         ("id = w1-1", "no job has the id"),
         (&format!("{}queue = a", "not ".repeat(9)), "at most 8 levels"),
