@@ -14,11 +14,13 @@ use bravo_common::telemetry::events::{RequestDone, RequestShed};
 use bravo_model::audit::NewEntry;
 use bravo_model::trace::Context;
 use bravo_model::{Code, Refusal};
+use futures_util::FutureExt;
 use http::header::{CONNECTION, CONTENT_TYPE, HOST, ORIGIN};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Version};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tower::ServiceExt;
+use uuid::Uuid;
 
 use super::app::App;
 use super::auth::access::{self, Access};
@@ -94,12 +96,11 @@ impl Front {
         let path = is_grpc.then_some(&uri);
         let accepts = if is_grpc { None } else { pack::accepts(request.headers()) };
         let source = self.rates.client((request.extensions(), request.headers()));
-        let (standings, admitted) = self.admit(&mut request).await;
-        let mut response = match admitted {
-            Ok((call, _in_flight)) => {
-                let response = self.serve(&call, request, is_grpc).await;
-                if is_grpc { response } else { pack::packed(accepts, &method, response).await }
-            }
+        let mut standings = Standings::default();
+        let mut response = match self.admit(&mut request, &mut standings).await {
+            // Boxed, since this future is copied several times for each request, and would grow by that one.
+            Ok(_in_flight) if is_grpc => Box::pin(self.serve_grpc(request)).await,
+            Ok(_in_flight) => pack::packed(accepts, &method, route(self.rest.clone(), request).await).await,
             Err(refusal) => {
                 if refusal.code == Code::Unauthenticated {
                     self.app.audit.write_later(NewEntry {
@@ -129,10 +130,8 @@ impl Front {
     }
 
     /// Has the call done, if its caller may make it.
-    async fn serve(&self, call: &Call, request: Request<Body>, is_grpc: bool) -> Response<Body> {
-        if !is_grpc {
-            return route(self.rest.clone(), request).await;
-        }
+    async fn serve_grpc(&self, request: Request<Body>) -> Response<Body> {
+        let Some(call) = request.extensions().get::<Call>().cloned() else { return refused(no_front(), true) };
         let Some(access) = access::grpc(request.uri().path()) else {
             return refused(Refusal::new(Code::MethodNotAllowed, "there is no such call"), true);
         };
@@ -152,17 +151,11 @@ impl Front {
                 (Err(refusal), _) => refused(refusal, true),
             }
         };
-        noted(&self.app, access, call, &path, work, |refusal| refused(refusal, true)).await
+        noted(&self.app, access, &call, &path, work, |refusal| refused(refusal, true)).await
     }
 
     /// Refuses what must not get further; notes what the handlers need to know.
-    async fn admit(&self, request: &mut Request<Body>) -> (Standings, Result<(Call, InFlight), Refusal>) {
-        let mut standings = Standings::default();
-        let admitted = self.check(request, &mut standings).await;
-        (standings, admitted)
-    }
-
-    async fn check(&self, request: &mut Request<Body>, standings: &mut Standings) -> Result<(Call, InFlight), Refusal> {
+    async fn admit(&self, request: &mut Request<Body>, standings: &mut Standings) -> Result<InFlight, Refusal> {
         let headers = request.headers();
         let lines: usize = headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum();
         let bytes = lines + request.uri().path_and_query().map_or(0, |path| path.as_str().len());
@@ -208,9 +201,9 @@ impl Front {
         }
         // A node of an earlier version takes the quotes for a part of the key, and who repeats a call may come to any.
         let call = if self.app.upgrade.build().folder >= UNQUOTED_KEYS { call.unquoted() } else { call };
-        request.extensions_mut().insert(call.clone());
+        request.extensions_mut().insert(call);
         request.extensions_mut().insert(in_flight.clone());
-        Ok((call, in_flight))
+        Ok(in_flight)
     }
 
     fn enter(&self) -> Result<OwnedSemaphorePermit, Refusal> {
@@ -234,6 +227,11 @@ fn is_of_another_site<T>(request: &Request<T>) -> bool {
     }
 }
 
+/// Of a request that lacks what [`Front::admit`] notes.
+pub(crate) fn no_front() -> Refusal {
+    Refusal::new(Code::Internal, "the request did not come through the front")
+}
+
 fn refused(refusal: Refusal, is_grpc: bool) -> Response<Body> {
     if is_grpc { status_of(refusal).into_http() } else { Refused::from(refusal).into_response() }
 }
@@ -248,11 +246,8 @@ fn with_a_code(mut answer: Response<Body>) -> Response<Body> {
     answer
 }
 
-async fn route(routes: Router, request: Request<Body>) -> Response<Body> {
-    match routes.oneshot(request).await {
-        Ok(response) => response,
-        Err(never) => match never {},
-    }
+fn route(routes: Router, request: Request<Body>) -> impl Future<Output = Response<Body>> {
+    routes.oneshot(request).map(|Ok(response)| response)
 }
 
 fn is_grpc(headers: &HeaderMap) -> bool {
@@ -265,7 +260,7 @@ fn request_id(headers: &HeaderMap) -> HeaderValue {
         let bytes = value.as_bytes();
         (1..=REQUEST_ID_BYTES_MAX).contains(&bytes.len()) && bytes.iter().all(|byte| byte.is_ascii_graphic())
     };
-    let made = || HeaderValue::from_str(&uuid::Uuid::now_v7().to_string());
+    let made = || HeaderValue::from_str(Uuid::now_v7().hyphenated().encode_lower(&mut Uuid::encode_buffer()));
     let given = headers.get(REQUEST_ID).filter(decent).cloned().or_else(|| trace_id(headers));
     given.map_or_else(made, Ok).unwrap_or(HeaderValue::from_static("none"))
 }

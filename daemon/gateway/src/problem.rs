@@ -62,9 +62,13 @@ impl IntoResponse for Refused {
     }
 }
 
+/// Room for most answers, so that theirs need not grow.
+const LIKELY_BYTES: usize = 1 << 10;
+
 /// A JSON answer.
 pub(crate) fn json(status: StatusCode, answer: &impl Serialize) -> Answered {
-    let body = serde_json::to_vec(answer).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
+    let mut body = Vec::with_capacity(LIKELY_BYTES);
+    serde_json::to_writer(&mut body, answer).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
     let mut response = Response::new(Body::from(body));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));

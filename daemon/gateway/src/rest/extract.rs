@@ -11,7 +11,7 @@ use http::request::Parts;
 use serde::de::DeserializeOwned;
 
 use crate::call::Call;
-use crate::front::InFlight;
+use crate::front::{InFlight, no_front};
 use crate::problem::Refused;
 use crate::service::artifacts::Place;
 
@@ -19,7 +19,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
     type Rejection = Refused;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refused> {
-        parts.extensions.get::<Self>().cloned().ok_or_else(no_front)
+        parts.extensions.get::<Self>().cloned().ok_or_else(|| no_front().into())
     }
 }
 
@@ -27,12 +27,8 @@ impl<S: Send + Sync> FromRequestParts<S> for InFlight {
     type Rejection = Refused;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refused> {
-        parts.extensions.get::<Self>().cloned().ok_or_else(no_front)
+        parts.extensions.get::<Self>().cloned().ok_or_else(|| no_front().into())
     }
-}
-
-pub(super) fn no_front() -> Refused {
-    Refused::from(Refusal::new(Code::Internal, "the request did not come through the front"))
 }
 
 /// Declares what stands for the one variable part of a path, and how its text is read.

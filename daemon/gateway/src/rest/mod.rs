@@ -40,7 +40,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::{FromRequest, MatchedPath, Request, State};
-use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post, put};
 use bravo_api::json;
@@ -52,10 +52,20 @@ use super::app::App;
 use super::auth::{access, noted};
 use super::body::Taken;
 use super::call::Call;
-use super::front::Endpoint;
+use super::front::{Endpoint, no_front};
 use super::paths;
 use super::problem::Refused;
-use extract::no_front;
+
+/// Routes that do not end when their caller's time is over: they see to that themselves, or carry what may take long.
+const UNTIMED: [&str; 7] = [
+    paths::QUEUE_LEASE,
+    paths::ARTIFACT,
+    paths::BACKUP,
+    paths::RESTORE,
+    paths::LINKED_ANSWER,
+    paths::LINKED_STREAM,
+    paths::MCP,
+];
 
 /// All routes, with those of others that speak plain HTTP: they are guarded alike.
 pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
@@ -73,8 +83,7 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::WORKFLOW_PAUSE, post(workflows::pause))
         .route(paths::WORKFLOW_RESUME, post(workflows::resume))
         .route_layer(from_fn_with_state(app.clone(), says_nothing));
-    let timed = bare
-        .route(paths::JOBS, post(jobs::enqueue).get(jobs::list))
+    bare.route(paths::JOBS, post(jobs::enqueue).get(jobs::list))
         .route(paths::BULK, post(bulk::start))
         .route(paths::ACK, post(leases::ack))
         .route(paths::NACK, post(leases::nack))
@@ -149,13 +158,10 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::HEALTH, get(node::health))
         .route(paths::READY, get(node::ready))
         .route(paths::METRICS, get(node::metrics))
-        .route_layer(from_fn(within_deadline));
-    Router::new()
         .route(paths::QUEUE_LEASE, post(leases::lease))
         .route(paths::ARTIFACT, get(artifacts::read).put(artifacts::put).delete(artifacts::delete))
         .route(paths::BACKUP, get(backup::take))
         .route(paths::RESTORE, post(backup::restore))
-        .merge(timed)
         .merge(others)
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)
@@ -171,21 +177,27 @@ async fn method_not_allowed(method: Method, uri: Uri) -> Refused {
     Refused::from(Refusal::new(Code::MethodNotAllowed, format!("{} cannot be asked with {method}", uri.path())))
 }
 
-/// Lets through whom the call is allowed, and tells the front which route answered.
+/// Lets through whom the call is allowed, ends it when its caller stops waiting, and tells the front which route answered.
+/// One layer does all three, since each costs a request several allocations.
 async fn guard(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
     let Some(path) = request.extensions().get::<MatchedPath>().cloned() else { return next.run(request).await };
     let (method, uri) = (request.method().clone(), request.uri().clone());
     let call = request.extensions().get::<Call>().cloned();
     let mut response = match (access::rest(&method, path.as_str()), call) {
         (None, _) => method_not_allowed(method, uri).await.into_response(),
-        (Some(_), None) => no_front().into_response(),
+        (Some(_), None) => Refused::from(no_front()).into_response(),
         (Some(access), Some(call)) => {
             let allowed = app.check(access, &call.caller);
             let refused = |refusal| Refused::from(refusal).into_response();
+            let until = (!UNTIMED.contains(&path.as_str())).then_some(call.deadline);
             let work = async move {
-                match allowed {
-                    Ok(()) => next.run(request).await,
-                    Err(refusal) => refused(refusal),
+                match (allowed, until) {
+                    (Ok(()), Some(until)) => {
+                        let answer = tokio::time::timeout_at(until.into(), next.run(request)).await;
+                        answer.unwrap_or_else(|_| refused(too_late()))
+                    }
+                    (Ok(()), None) => next.run(request).await,
+                    (Err(refusal), _) => refused(refusal),
                 }
             };
             noted(&app, access, &call, uri.path(), work, refused).await
@@ -232,17 +244,7 @@ fn unknown(field: &str) -> Refusal {
     Refusal::new(Code::InvalidArgument, format!("{field}: unknown field, this call takes none"))
 }
 
-/// Ends a call when its caller stops waiting. Lease calls see to that themselves, and those that carry an
-/// artifact or a backup may take long.
-async fn within_deadline(request: Request, next: Next) -> Response {
-    let Some(deadline) = request.extensions().get::<Call>().map(|call| call.deadline) else {
-        return next.run(request).await;
-    };
-    match tokio::time::timeout_at(deadline.into(), next.run(request)).await {
-        Ok(response) => response,
-        Err(_) => {
-            let detail = "the time that the call may take is over; the outcome is unknown: repeat with the same key";
-            Refused::from(Refusal::retry_after(Code::DeadlineExceeded, detail, 100)).into_response()
-        }
-    }
+fn too_late() -> Refusal {
+    let detail = "the time that the call may take is over; the outcome is unknown: repeat with the same key";
+    Refusal::retry_after(Code::DeadlineExceeded, detail, 100)
 }

@@ -31,9 +31,9 @@ impl RequestDone<'_> {
         let method = method_label(self.method);
         let endpoint = self.endpoint.unwrap_or("unmatched");
         let status = self.status.as_u16();
-        let labels =
-            [("method", method.to_string()), ("endpoint", endpoint.to_string()), ("status", status.to_string())];
-        histogram!(metric::REQUEST_SECONDS, &labels).record(self.took.as_secs_f64());
+        let (route, code) = (endpoint.to_owned(), self.status.as_str().to_owned());
+        histogram!(metric::REQUEST_SECONDS, "method" => method, "endpoint" => route, "status" => code)
+            .record(self.took.as_secs_f64());
         let (request_id, took_ms) = (self.request_id, self.took.as_millis() as u64);
         if self.status == StatusCode::INTERNAL_SERVER_ERROR {
             error!(method, endpoint, status, took_ms, request_id, "request failed");
