@@ -264,7 +264,12 @@ pub(crate) fn job(rows: &(impl Read + ?Sized), seq: u64) -> Option<Job> {
 
 /// A queue's number in this partition.
 pub(crate) fn queue_number(rows: &(impl Read + ?Sized), name: &Name) -> Option<u32> {
-    read(rows, &table::by_hash(tag::NUMBER, &table::h16(&[name.as_str()])))
+    read(rows, &queue_number_key(name))
+}
+
+/// Where that number is kept.
+pub(crate) fn queue_number_key(name: &Name) -> Key {
+    table::by_hash(tag::NUMBER, &table::h16(&[name.as_str()]))
 }
 
 /// What a queue is that nobody defined.

@@ -16,6 +16,7 @@ mod harness;
 mod http2;
 mod large;
 mod lease_minimum;
+mod lease_waits;
 mod lifecycle;
 mod limits;
 mod links;

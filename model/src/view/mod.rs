@@ -49,7 +49,7 @@ pub use list::{Page, list};
 pub use pending::{Pending, pending};
 pub use queue::{
     Limits, Offer, QueueLoad, QueueView, definition, definitions, deliverable, deliverable_at, held, lendable, lent,
-    load, loans, offer, queue, queues, ready_by_priority, urgency,
+    load, loans, offer, open_by_priority, queue, queues, ready_by_priority, urgency,
 };
 pub use run::{OpenQuestion, entry, has_child, journal, link_secret, question, questions, run, waits};
 pub use scaling::{scaling_events, scaling_memories, scaling_memory, scalings};

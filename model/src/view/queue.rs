@@ -129,9 +129,17 @@ pub fn deliverable_at(rows: &impl Read, name: &Name, now: Time) -> (u64, Option<
 /// Ready jobs of the queue, by priority; none if its limits let none out at that time.
 pub fn ready_by_priority(rows: &impl Read, name: &Name, now: Time) -> [u64; PRIORITIES] {
     match counted(rows, name) {
-        // Asked first, since it is cheap: whoever looks for jobs asks all partitions, and most have none.
-        Some((_, stats)) if stats.open_all() > 0 && deliverable(rows, name, now) > 0 => stats.open,
+        Some((number, stats)) if open(rows, (number, &stats), now.max(super::now(rows))).jobs > 0 => stats.open,
         _ => [0; PRIORITIES],
+    }
+}
+
+/// The same before its limits, for who asks many partitions: the name is hashed once.
+pub fn open_by_priority<R: Read>(name: &Name) -> impl Fn(&R) -> [u64; PRIORITIES] + use<R> {
+    let key = row::queue_number_key(name);
+    move |rows| {
+        let stats = row::read(rows, &key).and_then(|number| row::read(rows, &table::by_queue(tag::STATS, number)));
+        stats.map_or([0; PRIORITIES], |stats: Stats| stats.open)
     }
 }
 

@@ -64,16 +64,17 @@ async fn a_node_that_is_left_alone_sends_workers_to_another_one() {
     for other in 1..3 {
         procs.nodes[other].kill().unwrap();
     }
-    let ask = json!({"worker_id": "w", "max": 1, "wait_ms": 500});
-    let until = Instant::now() + Duration::from_secs(20);
-    loop {
-        let path = "/api/v1/queues/q/lease";
-        let patience = Duration::from_secs(5);
-        let answer = procs.rest.call(alone, Method::POST, path, Some(&ask), None, patience).await.unwrap();
-        if answer.code() == "no_leader" {
-            break;
+    for ask in [json!({"max": 1, "wait_ms": 500}), json!({"min": 5, "wait_ms": 500}), json!({"wait_ms": 0})] {
+        let until = Instant::now() + Duration::from_secs(20);
+        loop {
+            let path = "/api/v1/queues/q/lease";
+            let patience = Duration::from_secs(5);
+            let answer = procs.rest.call(alone, Method::POST, path, Some(&ask), None, patience).await.unwrap();
+            if answer.code() == "no_leader" {
+                break;
+            }
+            assert!(Instant::now() < until, "{ask} is still told that there is no work: {answer:?}");
         }
-        assert!(Instant::now() < until, "still told that there is no work: {answer:?}");
     }
     // What may be old it still tells, and it keeps nobody for longer than they wait.
     let patience = Duration::from_millis(500);

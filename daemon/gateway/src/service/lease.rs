@@ -12,27 +12,22 @@ use std::time::{Duration, Instant};
 use bravo_api::convert::leases::{self, LeaseCall};
 use bravo_api::convert::runs;
 use bravo_api::proto;
-use bravo_cluster::protocol::{Delivery, JournalRead};
-use bravo_common::telemetry::events::RequestShed;
+use bravo_cluster::protocol::JournalRead;
 use bravo_model::command::{Lease, Sticky};
-use bravo_model::{Code, Command, Name, Refusal};
-use bravo_services::dispatch::Sink;
+use bravo_model::{Command, Name, Refusal};
 use bravo_services::dispatch::rendezvous::Slots;
-use bravo_services::dispatch::{Card, Described};
-use bravo_services::dispatch::{Credit, Dispatch, Profile, Taken, Undelivered, Waiter};
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
-use tokio::sync::{SemaphorePermit, oneshot};
+use bravo_services::dispatch::{Card, Described, Dispatch, Taken, Undelivered};
 
 use super::lease_again::Again;
-use super::{items, lease_minimum, readiness};
+use super::{items, lease_minimum, lease_wait, readiness};
 use crate::app::App;
 use crate::call::Call;
 
-/// Longest wait for an ask that is under way when the time is over.
-const LATE: Duration = Duration::from_secs(2);
 /// A wait ends a little before its caller stops listening.
 const MARGIN: Duration = Duration::from_millis(25);
+
+/// What partitions are asked of one queue on behalf of a worker, and its card.
+pub(super) type Ask = (Lease, Arc<Card>);
 
 /// Does what the call's acks ask, then leases jobs. Once leases may have ended the call does not fail any more: then
 /// no jobs are given, and whoever asks again hears why.
@@ -76,9 +71,15 @@ async fn given(
     may_fail: bool,
 ) -> Result<Vec<proto::LeasedJob>, Refusal> {
     let Some(again) = Again::of(app, call, digest) else { return Ok(taken(wait_for_jobs(app, call, wanted).await?)) };
-    match again.first().await? {
-        Some(first) => Ok(first),
-        None => again.keep(wait_for_jobs(app, call, wanted).await?, may_fail).await,
+    if let Some(first) = again.first().await? {
+        return Ok(first);
+    }
+    let waits = wanted.wait_ms > 0;
+    match wait_for_jobs(app, call, wanted).await? {
+        leased if !leased.is_empty() => again.keep(leased, may_fail).await,
+        // An answer without jobs is not kept, as it changed nothing.
+        _ if waits => Ok(Box::pin(again.meanwhile()).await),
+        _ => Ok(Vec::new()),
     }
 }
 
@@ -92,45 +93,63 @@ pub(crate) fn taken(jobs: Undelivered) -> Vec<proto::LeasedJob> {
 }
 
 async fn wait_for_jobs(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result<Undelivered, Refusal> {
-    match wanted.minimum {
-        None => first_jobs(app, call, wanted).await,
+    let leased = match wanted.minimum {
+        None => first_jobs(app, call, wanted).await?,
         // Boxed, so that the futures of all other calls do not grow by it.
-        Some(minimum) => Box::pin(lease_minimum::enough_jobs(app, call, wanted, minimum)).await,
-    }
+        Some(minimum) => Box::pin(lease_minimum::enough_jobs(app, call, wanted, minimum)).await?,
+    };
+    if leased.is_empty() && readiness::is_cut_off(app) { Err(readiness::cut_off()) } else { Ok(leased) }
 }
 
-/// Jobs that are there, or come in time. With several queues the call stands in all their lines, and the first one that gives
-/// something ends the wait; what another one gives at that very moment goes back.
-pub(super) async fn first_jobs(app: &Arc<App>, call: &Call, mut wanted: LeaseCall) -> Result<Undelivered, Refusal> {
-    if wanted.other_queues.is_empty() {
-        return of_one_queue(app, call, wanted).await;
-    }
-    let queues: Vec<Name> = once(wanted.lease.queue.clone()).chain(mem::take(&mut wanted.other_queues)).collect();
-    let asking = |queue: &Name, lease: Lease, wait_ms| {
-        let lease = Lease { queue: queue.clone(), ..lease };
-        of_one_queue(app, call, LeaseCall { lease, wait_ms, ..wanted.clone() })
+/// Jobs that are there, or come in time. Of several queues the earlier ones are asked first, and whichever gives something
+/// ends the wait.
+pub(super) async fn first_jobs(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result<Undelivered, Refusal> {
+    let until = wait_ends(app, call, wanted.wait_ms, MARGIN);
+    let asks = announce(app, call, wanted);
+    let waits = Instant::now() < until;
+    let leased = match asks.as_slice() {
+        // The wait itself finds what is ready, with fewer calls.
+        [(lease, _)] if waits && !app.dispatch.has_priorities(&lease.queue) => Undelivered::new(&app.dispatch),
+        [_] if waits => ready_jobs(app, &asks).await.unwrap_or_else(|_| Undelivered::new(&app.dispatch)),
+        _ => ready_jobs(app, &asks).await?,
     };
+    if !leased.is_empty() || Instant::now() >= until {
+        return Ok(leased);
+    }
+    awaited_jobs(app, call, &asks, until).await
+}
+
+/// What the queues have now, one after the other until the call is full.
+async fn ready_jobs(app: &App, asks: &[Ask]) -> Result<Undelivered, Refusal> {
     let mut leased = Undelivered::new(&app.dispatch);
-    for queue in &queues {
-        let Some(rest) = rest_of(&wanted.lease, &leased) else { break };
-        match asking(queue, rest, 0).await {
-            Ok(more) => leased.merge(more),
+    for (lease, card) in asks {
+        let Some(rest) = rest_of(lease, &leased) else { break };
+        match app.dispatch.lease_now(card, rest, None).await {
+            Ok(more) => leased.merge(noted(app, card, more)),
             Err(refusal) if leased.is_empty() => return Err(refusal),
             Err(_) => break,
         }
     }
-    if leased.is_empty() && wanted.wait_ms > 0 {
-        let mut waits = FuturesUnordered::new();
-        for queue in &queues {
-            waits.push(asking(queue, wanted.lease.clone(), wanted.wait_ms));
-        }
-        while leased.is_empty()
-            && let Some(given) = waits.next().await
-        {
-            leased = given?;
-        }
-    }
     Ok(leased)
+}
+
+/// The first delivery, topped up from the other partitions of its queue.
+async fn awaited_jobs(app: &Arc<App>, call: &Call, asks: &[Ask], until: Instant) -> Result<Undelivered, Refusal> {
+    let mut leased = Undelivered::new(&app.dispatch);
+    let Some(((lease, card), first)) = lease_wait::first_delivery(app, asks, until).await? else { return Ok(leased) };
+    let partition = first.partition;
+    leased.add(first);
+    // The call may have waited for long. What it holds is given back if its key has ended meanwhile; the next call hears
+    // so, since this one has changed something.
+    if app.door.holds(&app.cluster, &call.caller).is_err() {
+        return Ok(Undelivered::new(&app.dispatch));
+    }
+    if let Some(rest) = rest_of(lease, &leased)
+        && let Ok(more) = app.dispatch.lease_now(card, rest, Some(partition)).await
+    {
+        leased.merge(more);
+    }
+    Ok(noted(app, card, leased))
 }
 
 /// What a call has room for beside what it was given; none if it is full.
@@ -140,21 +159,24 @@ fn rest_of(lease: &Lease, leased: &Undelivered) -> Option<Lease> {
     (max > 0 && bytes_max > 0).then(|| Lease { max, bytes_max, ..lease.clone() })
 }
 
-/// Notes that the worker asks for jobs of a queue: what partitions are asked on its behalf, and its card.
-pub(super) fn announce(app: &App, call: &Call, wanted: LeaseCall) -> (Lease, Arc<Card>) {
-    let LeaseCall { mut lease, agent_type, capacity, weight, .. } = wanted;
+/// Notes that the worker asks for jobs of its queues.
+pub(super) fn announce(app: &App, call: &Call, wanted: LeaseCall) -> Vec<Ask> {
+    let LeaseCall { mut lease, other_queues, agent_type, capacity, weight, .. } = wanted;
     // A worker whose key is for one project gets nobody else's jobs.
     lease.project = call.caller.project.clone();
     let Dispatch { workers, balance, .. } = &*app.dispatch;
-    let described =
-        Described { agent_type, capacity, weight, labels: lease.labels.clone(), project: lease.project.clone() };
-    let (card, is_news) = workers.asked(&lease.worker, &lease.queue, lease.max, described);
-    if is_news {
-        balance.came(workers, Some(&lease.queue));
-    }
-    let Slots { any: slots, alike } = card.slots(&lease.queue);
-    lease.sticky = Some(Sticky { slots, alike, wait_ms: balance.config.sticky_wait_ms });
-    (lease, card)
+    let of_queue = |queue: Name| {
+        let (agent_type, labels, project) = (agent_type.clone(), lease.labels.clone(), lease.project.clone());
+        let described = Described { agent_type, capacity, weight, labels, project };
+        let (card, is_news) = workers.asked(&lease.worker, &queue, lease.max, described);
+        if is_news {
+            balance.came(workers, Some(&queue));
+        }
+        let Slots { any: slots, alike } = card.slots(&queue);
+        let sticky = Some(Sticky { slots, alike, wait_ms: balance.config.sticky_wait_ms });
+        (Lease { queue, sticky, ..lease.clone() }, card)
+    };
+    once(lease.queue.clone()).chain(other_queues).map(of_queue).collect()
 }
 
 /// When a call stops waiting: at the latest by a margin before its caller stops listening.
@@ -164,96 +186,8 @@ pub(super) fn wait_ends(app: &App, call: &Call, wait_ms: u64, margin: Duration) 
     if call.timeout_given { until.min(call.deadline.checked_sub(margin).unwrap_or(until)) } else { until }
 }
 
-/// A place among the calls that wait at this node.
-pub(super) fn waiting_place(app: &App) -> Result<SemaphorePermit<'_>, Refusal> {
-    app.waiting.try_acquire().map_err(|_| {
-        RequestShed { reason: "limits.waiting_leases_max" }.emit();
-        Refusal::retry_after(Code::Shed, "as many lease calls wait at this node as may", 1_000)
-    })
-}
-
-async fn of_one_queue(app: &Arc<App>, call: &Call, wanted: LeaseCall) -> Result<Undelivered, Refusal> {
-    let until = wait_ends(app, call, wanted.wait_ms, MARGIN);
-    let (lease, card) = announce(app, call, wanted);
-    if until <= Instant::now() {
-        return Ok(noted(app, &card, app.dispatch.lease_now(&card, lease, None).await?));
-    }
-    if app.dispatch.has_priorities(&lease.queue)
-        && let Ok(leased) = app.dispatch.lease_now(&card, lease.clone(), None).await
-        && !leased.is_empty()
-    {
-        return Ok(noted(app, &card, leased));
-    }
-    let first = wait(app, &lease, &card, until).await?;
-    let mut leased = Undelivered::new(&app.dispatch);
-    let Some(first) = first else {
-        if readiness::is_cut_off(app) {
-            return Err(readiness::cut_off());
-        }
-        return Ok(leased);
-    };
-    let partition = first.partition;
-    leased.add(first);
-    // The call may have waited for long. What it holds is given back if its key has ended meanwhile; the next call hears
-    // so, since this one has changed something.
-    if app.door.holds(&app.cluster, &call.caller).is_err() {
-        return Ok(Undelivered::new(&app.dispatch));
-    }
-    if let Some(rest) = rest_of(&lease, &leased)
-        && let Ok(more) = app.dispatch.lease_now(&card, rest, Some(partition)).await
-    {
-        leased.merge(more);
-    }
-    Ok(noted(app, &card, leased))
-}
-
 /// The worker's card says what it has.
 fn noted(app: &App, card: &Card, leased: Undelivered) -> Undelivered {
     app.dispatch.workers.took(card, u32::try_from(leased.len()).unwrap_or(u32::MAX));
     leased
-}
-
-/// Stands in line until the first delivery, `until`, or the node's leave.
-async fn wait(app: &Arc<App>, lease: &Lease, card: &Arc<Card>, until: Instant) -> Result<Option<Delivery>, Refusal> {
-    let _place = waiting_place(app)?;
-    let (sender, given) = oneshot::channel();
-    let mut receiver = Waiting { dispatch: app.dispatch.clone(), given };
-    let credit = Credit::new(lease.max);
-    let waiter = Waiter {
-        card: card.clone(),
-        profile: Arc::new(Profile { project: lease.project.clone(), labels: lease.labels.clone() }),
-        is_sticky: true,
-        lease_ms: lease.lease_ms,
-        credit: credit.clone(),
-        sink: Sink::Once(sender),
-    };
-    let _waiting = app.dispatch.workers.waits(card);
-    app.dispatch.wait(&lease.queue, waiter);
-    tokio::select! {
-        biased;
-        delivery = &mut receiver.given => return Ok(delivery.ok()),
-        () = tokio::time::sleep_until(until.into()) => {}
-        () = app.drain.cancelled() => {}
-    }
-    // A partition that is being asked for this worker may give jobs yet: better late than leased to nobody.
-    credit.close();
-    if credit.asked() == 0 {
-        return Ok(receiver.given.try_recv().ok());
-    }
-    Ok(tokio::time::timeout(LATE, &mut receiver.given).await.ok().and_then(Result::ok))
-}
-
-/// Where a call waits for jobs. What comes when nobody waits any more is given back.
-struct Waiting {
-    dispatch: Arc<Dispatch>,
-    given: oneshot::Receiver<Delivery>,
-}
-
-impl Drop for Waiting {
-    fn drop(&mut self) {
-        self.given.close();
-        if let Ok(delivery) = self.given.try_recv() {
-            self.dispatch.give_back(&delivery);
-        }
-    }
 }

@@ -14,7 +14,9 @@ use bravo_model::reply::{KeptLease, LeasedJob};
 use bravo_model::{Command, Refusal, Reply, rules};
 use bravo_services::dispatch::Undelivered;
 use futures_util::future::try_join_all;
+use tokio::sync::oneshot;
 
+use super::enqueue::under_way;
 use super::lease::taken;
 use super::wrong_reply;
 use crate::app::App;
@@ -22,6 +24,14 @@ use crate::call::Call;
 
 /// Keeping what was leased may take this long, though the call's own time is over.
 const KEEP_MAX: Duration = Duration::from_secs(2);
+/// Longest look at the key when a wait has brought nothing.
+const LOOK_MAX: Duration = Duration::from_millis(500);
+
+/// Whose jobs a key stands for.
+enum Kept {
+    Own(Vec<proto::LeasedJob>),
+    Earlier(Vec<KeptLease>),
+}
 
 /// A lease call's key.
 pub(super) struct Again<'a> {
@@ -49,28 +59,43 @@ impl<'a> Again<'a> {
         }
     }
 
+    /// What another call under the key was given while this one waited in vain, as far as it is still leased. That one's
+    /// caller may be gone: this one would not have come otherwise.
+    pub(super) async fn meanwhile(&self) -> Vec<proto::LeasedJob> {
+        let left = self.call.deadline.saturating_duration_since(Instant::now());
+        let patience = if self.call.timeout_given { LOOK_MAX.min(left / 2) } else { LOOK_MAX };
+        let Ok(Ok(Some(mut jobs))) = tokio::time::timeout(patience, self.first()).await else { return Vec::new() };
+        let now = self.app.cluster.now(self.home);
+        jobs.retain(|job| job.lease_expires_at_ms > now);
+        jobs
+    }
+
     /// Keeps what the call was given, and answers with it, or with what another one under the key was given meanwhile.
-    /// An answer without jobs is not kept, as it changed nothing.
     pub(super) async fn keep(&self, leased: Undelivered, may_fail: bool) -> Result<Vec<proto::LeasedJob>, Refusal> {
         let leases = leased.leases();
-        if leases.is_empty() {
-            return Ok(Vec::new());
-        }
         let envelope = self.call.envelope(Some(self.key), Command::KeepLeases(leases.clone()));
         let deadline = self.call.deadline.max(Instant::now() + KEEP_MAX);
-        match self.app.cluster.propose(self.home, &envelope, Repeat::Safe, deadline).await {
-            Ok(Reply::LeasesKept(first)) if first == leases => Ok(taken(leased)),
-            Ok(Reply::LeasesKept(first)) => self.read(first).await,
-            Ok(other) => Err(wrong_reply(&other)),
-            // Nobody repeats a call that does not fail, so the jobs would wait for the end of their leases.
-            Err(refusal) if !may_fail && !refusal.code.changed_nothing() => Ok(taken(leased)),
-            Err(refusal) => {
-                if !refusal.code.changed_nothing() {
+        let (cluster, home) = (self.app.cluster.clone(), self.home);
+        let (sender, outcome) = oneshot::channel();
+        // Apart from the call: if its caller leaves now, jobs that are kept for a repetition must not be given back.
+        self.app.cluster.tasks.spawn_request(async move {
+            sender.send(match cluster.propose(home, &envelope, Repeat::Safe, deadline).await {
+                Ok(Reply::LeasesKept(first)) if first == leases => Ok(Kept::Own(taken(leased))),
+                Ok(Reply::LeasesKept(first)) => Ok(Kept::Earlier(first)),
+                Ok(other) => Err(wrong_reply(&other)),
+                Err(refusal) if refusal.code.changed_nothing() => Err(refusal),
+                // Nobody repeats a call that does not fail, so the jobs would wait for the end of their leases.
+                Err(_) if !may_fail => Ok(Kept::Own(taken(leased))),
+                Err(refusal) => {
                     // They may be kept: then they are for whoever repeats the call, else for others when the leases end.
                     leased.take();
+                    Err(refusal)
                 }
-                Err(refusal)
-            }
+            })
+        });
+        match outcome.await.unwrap_or_else(|_| Err(under_way()))? {
+            Kept::Own(jobs) => Ok(jobs),
+            Kept::Earlier(first) => self.read(first).await,
         }
     }
 

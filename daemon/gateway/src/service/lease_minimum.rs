@@ -1,16 +1,15 @@
 //! A lease call with a minimum: it waits without holding jobs, and leases when there are enough or its wait ends.
 
-use std::iter::once;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bravo_api::convert::leases::LeaseCall;
-use bravo_model::command::Lease;
+use bravo_model::Refusal;
 use bravo_model::view::Minimum;
-use bravo_model::{Name, Refusal};
 use bravo_services::dispatch::Undelivered;
 
-use super::lease::{announce, first_jobs, wait_ends, waiting_place};
+use super::lease::{announce, first_jobs, wait_ends};
+use super::lease_wait::waiting_place;
 use crate::app::App;
 use crate::call::Call;
 
@@ -31,12 +30,7 @@ pub(super) async fn enough_jobs(
         return first_jobs(app, call, at_once).await;
     }
     let _place = waiting_place(app)?;
-    let queues = once(&at_once.lease.queue).chain(&at_once.other_queues);
-    let of_queue = |queue: &Name| {
-        let lease = Lease { queue: queue.clone(), ..at_once.lease.clone() };
-        announce(app, call, LeaseCall { lease, ..at_once.clone() })
-    };
-    let (leases, cards): (Vec<_>, Vec<_>) = queues.map(of_queue).unzip();
+    let (leases, cards): (Vec<_>, Vec<_>) = announce(app, call, at_once.clone()).into_iter().unzip();
     let _waiting = cards.first().map(|card| app.dispatch.workers.waits(card));
     let mut watch = app.dispatch.watch(leases, minimum);
     loop {

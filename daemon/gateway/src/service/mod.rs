@@ -21,6 +21,7 @@ mod large;
 pub(crate) mod lease;
 mod lease_again;
 mod lease_minimum;
+mod lease_wait;
 pub(crate) mod lifecycle;
 pub(crate) mod links;
 pub(crate) mod list;

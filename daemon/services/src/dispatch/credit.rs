@@ -26,6 +26,14 @@ struct State {
     open: u32,
     asked: u32,
     closed: bool,
+    /// It is for one answer.
+    is_once: bool,
+}
+
+impl State {
+    fn open(&self) -> u32 {
+        if self.is_once && self.asked > 0 { 0 } else { self.open }
+    }
 }
 
 impl Credit {
@@ -34,6 +42,11 @@ impl Credit {
         let this = Arc::new(Self::default());
         this.grant(jobs);
         this
+    }
+
+    /// Credit for one answer of up to `jobs` jobs: one partition is asked at a time, and the first that gives any closes it.
+    pub fn once(jobs: u32) -> Arc<Self> {
+        Arc::new(Self { state: Mutex::new(State { open: jobs, is_once: true, ..State::default() }), ..Self::default() })
     }
 
     /// The worker takes that many more.
@@ -56,9 +69,9 @@ impl Credit {
         self.state.lock().closed
     }
 
-    /// Credit that is neither used nor asked for.
+    /// Credit that may be asked for now.
     pub fn open(&self) -> u32 {
-        self.state.lock().open
+        self.state.lock().open()
     }
 
     /// Credit that a partition is being asked for.
@@ -74,7 +87,7 @@ impl Credit {
     /// Takes up to `max` for an ask.
     pub(super) fn take(&self, max: u32) -> u32 {
         let mut state = self.state.lock();
-        let taken = state.open.min(max);
+        let taken = state.open().min(max);
         state.open -= taken;
         state.asked += taken;
         taken
@@ -93,6 +106,9 @@ impl Credit {
     pub(super) fn settle(&self, taken: u32, used: u32) {
         let mut state = self.state.lock();
         state.asked = state.asked.saturating_sub(taken);
+        if state.is_once && used > 0 {
+            (state.closed, state.open) = (true, 0);
+        }
         if !state.closed {
             state.open = state.open.saturating_add(taken.saturating_sub(used));
         }
@@ -104,6 +120,16 @@ impl Credit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credit_for_one_answer_goes_to_one_ask_at_a_time_until_one_brings_jobs() {
+        let credit = Credit::once(10);
+        assert_eq!((credit.take(4), credit.open(), credit.take(4)), (4, 0, 0));
+        credit.settle(4, 0);
+        assert_eq!((credit.open(), credit.take(4)), (10, 4));
+        credit.settle(4, 1);
+        assert_eq!((credit.is_closed(), credit.take(4)), (true, 0));
+    }
 
     #[test]
     fn credit_is_never_promised_twice() {

@@ -26,8 +26,8 @@ impl Dispatch {
         ByPriority::of(&self.cluster, queue).is_some()
     }
 
-    /// Leases from whatever partition but `skip` has something now. Runs apart from the call, so that what is leased when
-    /// the caller leaves is given back.
+    /// Leases from whatever partition has something now; from `skip` only for the sake of priorities. Runs apart from the
+    /// call, so that what is leased when the caller leaves is given back.
     pub fn lease_now<'a>(
         self: &'a Arc<Self>,
         card: &'a Arc<Card>,
@@ -65,9 +65,7 @@ impl Dispatch {
         let shares = self.shares.of(&lease.queue, &profile, self.cluster.partitions());
         let leased = Undelivered::new(self);
         let mut gathered = Gathered { leased, left: lease.max, bytes_max: lease.bytes_max, failed: None };
-        if skip.is_none()
-            && let Some(mut ready) = ByPriority::of(&self.cluster, &lease.queue)
-        {
+        if let Some(mut ready) = ByPriority::of(&self.cluster, &lease.queue) {
             while let Some(ask) = ready.next(gathered.left).filter(|_| !gathered.is_full()) {
                 let jobs = gathered.ask(self, &shares, &lease, ask).await;
                 ready.gave(ask, jobs);

@@ -212,7 +212,7 @@ impl Dispatch {
     }
 
     /// Workers of these queues may be given jobs again that they might not.
-    fn look_again(&self, queues: &[Name]) {
+    pub fn look_again(&self, queues: &[Name]) {
         let all = self.queues.lock();
         for dispatch in queues.iter().filter_map(|queue| all.get(queue)).flat_map(HashMap::values) {
             dispatch.look_again();

@@ -3,13 +3,17 @@
 
 use bravo_model::row::PRIORITIES;
 use bravo_model::{Name, view};
+use bravo_storage::state::StateStore;
 use rand::seq::SliceRandom;
 
 use bravo_cluster::Cluster;
 use bravo_common::ids::partition_group;
 
 /// What is ready where, by this node's replicas, which may be a moment behind.
-pub(super) struct ByPriority(Vec<(u16, [u64; PRIORITIES])>);
+pub(super) struct ByPriority(Vec<Ready>);
+
+/// A partition, and its jobs by priority.
+type Ready = (u16, [u64; PRIORITIES]);
 
 /// What to ask of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,16 +28,15 @@ pub(super) struct Ask {
 impl ByPriority {
     /// None if it does not matter whom one asks: all is in one partition, or of one priority.
     pub(super) fn of(cluster: &Cluster, queue: &Name) -> Option<Self> {
-        let of = |partition| {
-            let group = cluster.group(partition_group(partition))?;
-            Some((partition, view::ready_by_priority(&*group.replica.state.read(), queue, group.replica.clock.now())))
-        };
-        let mut all: Vec<_> = (0..cluster.partitions()).filter_map(of).collect();
-        all.retain(|(_, ready)| top(ready).is_some());
-        let priorities = (0..PRIORITIES).filter(|priority| all.iter().any(|(_, ready)| ready[*priority] > 0));
-        if all.len() < 2 || priorities.count() < 2 {
-            return None;
-        }
+        let replica = |partition| Some(&cluster.group(partition_group(partition))?.replica);
+        let open = view::open_by_priority::<StateStore>(queue);
+        let before_limits = |partition| Some((partition, open(&replica(partition)?.state.read())));
+        // Each lease call comes here, and for most queues their counts settle it.
+        let candidates = differing((0..cluster.partitions()).filter_map(before_limits))?;
+        let mut all = differing(candidates.into_iter().filter_map(|(partition, _)| {
+            let replica = replica(partition)?;
+            Some((partition, view::ready_by_priority(&*replica.state.read(), queue, replica.clock.now())))
+        }))?;
         // Of jobs that are alike no partition's are always first.
         all.shuffle(&mut rand::rng());
         Some(Self(all))
@@ -41,11 +44,21 @@ impl ByPriority {
 
     /// The next partition to ask for up to so many jobs.
     pub(super) fn next(&self, max: u32) -> Option<Ask> {
-        let (partition, ready) = self.0.iter().max_by_key(|(_, ready)| top(ready))?;
-        let others = self.0.iter().filter(|(other, _)| other != partition);
-        let floor = others.filter_map(|(_, ready)| top(ready)).max().unwrap_or_default();
-        let jobs = u32::try_from(ready[floor..].iter().sum::<u64>()).unwrap_or(u32::MAX).min(max);
-        (jobs > 0).then_some(Ask { partition: *partition, jobs, floor: u8::try_from(floor).unwrap_or_default() })
+        let &(partition, _) = self.0.iter().max_by_key(|(_, ready)| top(ready))?;
+        let jobs = u32::try_from(self.first_in(partition)).unwrap_or(u32::MAX).min(max);
+        (jobs > 0).then(|| Ask { partition, jobs, floor: u8::try_from(self.floor(partition)).unwrap_or_default() })
+    }
+
+    /// The jobs of a partition that none of the others goes before.
+    pub(super) fn first_in(&self, partition: u16) -> u64 {
+        let own = self.0.iter().find(|(of, _)| *of == partition);
+        own.map_or(0, |(_, ready)| ready[self.floor(partition)..].iter().sum())
+    }
+
+    /// The highest priority in the other partitions.
+    fn floor(&self, partition: u16) -> usize {
+        let others = self.0.iter().filter(|(other, _)| *other != partition);
+        others.filter_map(|(_, ready)| top(ready)).max().unwrap_or_default()
     }
 
     /// The partition gave so many. If these are fewer than it was asked for, it has no more that are so urgent.
@@ -58,6 +71,13 @@ impl ByPriority {
             given -= taken;
         }
     }
+}
+
+/// The partitions that have jobs, if there are several, and several priorities among them.
+fn differing(all: impl Iterator<Item = Ready>) -> Option<Vec<Ready>> {
+    let all: Vec<Ready> = all.filter(|(_, ready)| top(ready).is_some()).collect();
+    let priorities = (0..PRIORITIES).filter(|priority| all.iter().any(|(_, ready)| ready[*priority] > 0));
+    (all.len() > 1 && priorities.count() > 1).then_some(all)
 }
 
 /// The highest priority of which any job is ready.
@@ -83,6 +103,7 @@ mod tests {
     fn each_partition_gives_what_is_more_urgent_than_all_that_others_have() {
         let mut stock =
             ByPriority(vec![(0, ready(&[(9, 2), (4, 5)])), (1, ready(&[(0, 9)])), (2, ready(&[(7, 1), (4, 1)]))]);
+        assert_eq!([0, 1, 2, 3].map(|partition| stock.first_in(partition)), [2, 0, 0, 0]);
         for (next, gave) in [(ask(0, 2, 7), 2), (ask(2, 2, 4), 2), (ask(0, 5, 0), 5), (ask(1, 9, 0), 9)] {
             assert_eq!(stock.next(100), next);
             stock.gave(next.unwrap(), gave);

@@ -21,6 +21,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::Instant;
 
 use super::choice::{Draws, choose};
+use super::priorities::ByPriority;
 use super::quota::Quota;
 use super::rank::{Rank, next_priority};
 use super::rendezvous::{Slots, stable};
@@ -269,7 +270,8 @@ impl QueueDispatch {
                 return None;
             }
             if let Some((partition, ready, chosen)) = self.best(cluster, &mut state) {
-                match self.reserve(&mut state.waiters, chosen, ready, gate.as_deref()) {
+                let first = || Some(ByPriority::of(cluster, &self.queue)?.first_in(partition as u16));
+                match self.reserve(&mut state.waiters, chosen, (ready, first), gate.as_deref()) {
                     Some((waiter, max)) => break (partition, ready, waiter, max),
                     // Its credit was taken by another line at this very moment.
                     None => continue,
@@ -355,14 +357,18 @@ impl QueueDispatch {
         &self,
         waiters: &mut VecDeque<Waiter>,
         chosen: usize,
-        ready: u64,
+        (ready, first): (u64, impl FnOnce() -> Option<u64>),
         gate: Option<&Quota>,
     ) -> Option<(Waiter, u32)> {
         let among = u32::try_from(waiters.len()).unwrap_or(u32::MAX).max(1);
         let waiter = waiters.swap_remove_back(chosen)?;
         // More may be there than was told. A long poll is answered with what its one ask brings, so that it asks
         // for all that it takes, if nobody else waits.
-        let ready = if among == 1 && matches!(waiter.sink, Sink::Once(_)) { u64::MAX } else { ready };
+        let is_poll = matches!(waiter.sink, Sink::Once(_));
+        let ready = if among == 1 && is_poll { u64::MAX } else { ready };
+        // It takes only those that come `first` among all partitions, and is topped up by priority.
+        let first = (is_poll && waiter.credit.open() > 1).then(first).flatten();
+        let ready = first.map_or(ready, |first| ready.min(first));
         let wanted = ASK_JOBS_MAX.min(u32::try_from(ready).unwrap_or(u32::MAX)).max(1);
         // What is there is for all who wait; where they are many, a few jobs at a time are still worth one ask.
         let wanted = wanted.div_ceil(among).max((among / 8).clamp(1, 8)).min(wanted);

@@ -37,7 +37,7 @@ fn what_is_there_is_for_all_who_wait() {
     let mut left = 60;
     while left > 0 {
         let chosen = line.choose(&mut waiters, &mut draws, None).unwrap();
-        let (waiter, jobs) = line.reserve(&mut waiters, chosen, left, None).unwrap();
+        let (waiter, jobs) = line.reserve(&mut waiters, chosen, (left, || None), None).unwrap();
         *given.entry(waiter.card.worker.to_string()).or_insert(0) += jobs;
         left -= u64::from(jobs);
     }
@@ -63,8 +63,18 @@ fn a_long_poll_that_waits_alone_asks_for_all_that_it_takes() {
     let (sender, _receiver) = oneshot::channel();
     let card = Card::new(Name::parse("worker", "w").unwrap());
     let (line, mut waiters) = line(vec![Waiter::plain(card, Credit::new(20), Sink::Once(sender))]);
-    let (_, jobs) = line.reserve(&mut waiters, 0, 1, None).unwrap();
+    let (_, jobs) = line.reserve(&mut waiters, 0, (1, || None), None).unwrap();
     assert_eq!(jobs, 20, "one job was told of, and more may have come since");
+}
+
+#[test]
+fn a_long_poll_asks_a_partition_only_for_what_is_more_urgent_than_the_jobs_of_others() {
+    for (first, asked) in [(3, 3), (0, 1)] {
+        let (sender, _receiver) = oneshot::channel();
+        let card = Card::new(Name::parse("worker", "w").unwrap());
+        let (line, mut waiters) = line(vec![Waiter::plain(card, Credit::once(20), Sink::Once(sender))]);
+        assert_eq!(line.reserve(&mut waiters, 0, (11, || Some(first)), None).unwrap().1, asked);
+    }
 }
 
 #[test]
@@ -78,10 +88,10 @@ fn nobody_is_chosen_whose_standing_lets_nothing_through_and_the_rest_is_bounded_
     let mut draws = Draws::new(3);
     let chosen = line.choose(&mut waiters, &mut draws, None).unwrap();
     assert_eq!(waiters[chosen].card.worker.as_str(), "good");
-    let (waiter, jobs) = line.reserve(&mut waiters, chosen, 100, Some(&gate)).unwrap();
+    let (waiter, jobs) = line.reserve(&mut waiters, chosen, (100, || None), Some(&gate)).unwrap();
     assert_eq!((jobs, waiter.credit.open(), waiter.credit.asked()), (2, 8, 2));
     let chosen = line.choose(&mut waiters, &mut draws, None).unwrap();
-    assert!(line.reserve(&mut waiters, chosen, 100, Some(&gate)).is_none(), "the type's is used up");
+    assert!(line.reserve(&mut waiters, chosen, (100, || None), Some(&gate)).is_none(), "the type's is used up");
     assert_eq!((waiter.card.quota.take(9), waiters.len()), (1, 2));
 }
 
