@@ -203,12 +203,16 @@ pub fn named(status: Status) -> Status {
 /// The refusal that a status carries; none if it is not Bravo's (a broken connection, a proxy).
 pub fn refusal_of(status: &Status) -> Option<Refusal> {
     let info = status.get_details_error_info().filter(|info| info.domain == DOMAIN)?;
-    let delay = status.get_details_retry_info().and_then(|retry| retry.retry_delay);
     Some(Refusal {
         code: Code::parse(&info.reason).unwrap_or(Code::Internal),
         detail: status.message().into(),
-        retry_after_ms: delay.map(|delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX)),
+        retry_after_ms: retry_delay(status).map(|delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX)),
     })
+}
+
+/// The pause that any server's status asks for.
+pub fn retry_delay(status: &Status) -> Option<Duration> {
+    status.get_details_retry_info()?.retry_delay
 }
 
 /// All that is wrong, as far as a status carries it.

@@ -8,7 +8,7 @@ use anyhow::{Context, anyhow, ensure};
 use bravo_api::Timestamp;
 use bravo_api::json::MissingArtifacts;
 use bravo_cluster::raft::replay::empty;
-use bravo_common::config::{Config, ConfigError};
+use bravo_common::config::{Config, ConfigError, environment};
 use bravo_common::ids::{GroupId, META_GROUP, partition_group};
 use bravo_model::{Time, rules};
 use bravo_services::backup::archive::{Archive, Target};
@@ -82,8 +82,8 @@ pub fn run(options: Options) -> anyhow::Result<ExitCode> {
 /// Reads a configuration for its section `backup`. The rest need not be valid: the machines that it was for may be gone.
 fn load(path: Option<&Path>) -> anyhow::Result<Config> {
     let reading = match path {
-        Some(path) => Config::read(path, std::env::vars()),
-        None => Config::read_text("", std::env::vars(), &std::env::current_dir()?),
+        Some(path) => Config::read(path, environment()),
+        None => Config::read_text("", environment(), &std::env::current_dir()?),
     };
     let counts = |error: &&ConfigError| reading.config.is_none() || error.key.to_lowercase().contains("backup");
     let errors: Vec<String> = reading.errors.iter().filter(counts).map(ToString::to_string).collect();

@@ -11,7 +11,7 @@ use bravo_cluster::start;
 use bravo_cluster::transport::tls::{
     must_be_believed, must_be_lists_of, must_be_of_a_server, must_name, read_certs, read_key,
 };
-use bravo_common::config::{Config, ConfigError};
+use bravo_common::config::{Config, ConfigError, environment};
 use bravo_services::artifacts::cold::Tier;
 use bravo_services::backup::archive::Target;
 use bravo_services::scaling;
@@ -20,11 +20,11 @@ use bravo_services::schedules::calendar::Calendar;
 /// Loads the file with the process's environment, and the files that it names, and reports to standard output and
 /// error: exit code 0 and one line when all is good, 1 and one line per error otherwise.
 pub fn check(path: &Path) -> ExitCode {
-    let mut reading = Config::read(path, std::env::vars());
+    let mut reading = Config::read(path, environment());
     let mut warnings = Vec::new();
     if let Some(config) = reading.config.clone() {
         refused_files(&config).into_iter().for_each(|error| reading.add(error));
-        warnings = config.warnings(std::env::vars());
+        warnings = config.warnings(environment());
         warnings.extend(misnamed_public_cert(&config));
     }
     report(reading.finish(), &warnings, path, &mut std::io::stdout(), &mut std::io::stderr())

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use bravo_api::certs;
 use bravo_cluster::Cluster;
-use bravo_common::config::{self, Config, Member, Tls};
+use bravo_common::config::{self, Config, Member, Tls, environment};
 use bravo_common::telemetry::Telemetry;
 use bravo_services::otlp::Export;
 use futures_util::future::BoxFuture;
@@ -62,7 +62,7 @@ async fn run_all(options: Options) -> anyhow::Result<()> {
         (None, Some(dir)) => dir.path().to_owned(),
         (None, None) => anyhow::bail!("no folder for the data"),
     };
-    let env: Vec<_> = std::env::vars().collect();
+    let env: Vec<_> = environment().collect();
     let configs = configs(&root, options.nodes, options.port)?;
     let configs = configs.iter().map(|config| overlaid(config, &env)).collect::<anyhow::Result<Vec<_>>>()?;
     let first = configs.first().context("at least one node")?;

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::sync::LazyLock;
 
 use bravo_cluster::protocol::version;
-use bravo_common::config::Config;
+use bravo_common::config::{Config, environment};
 use bravo_common::telemetry::say_end;
 use bravo_daemon::{backup, check, dev, recover, run, setup};
 use bravo_model::rules;
@@ -81,7 +81,7 @@ fn main() -> ExitCode {
         (Some(Command::Dev(options)), _) => finish(block_on(0, dev::run(options))),
         (Some(Command::Recover(options)), _) => recover::recover(options).unwrap_or_else(|error| finish(Err(error))),
         (Some(Command::ScalingController), _) => finish(recommend()),
-        (None, Some(path)) => match Config::load(&path, std::env::vars()) {
+        (None, Some(path)) => match Config::load(&path, environment()) {
             Ok(config) => finish(block_on(config.node.worker_threads, run::run(config))),
             Err(errors) => {
                 for error in errors {

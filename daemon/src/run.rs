@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use bravo_cluster::Cluster;
-use bravo_common::config::Config;
+use bravo_common::config::{Config, environment};
 use bravo_common::telemetry::{Telemetry, say_end};
 use bravo_common::time::next_beat;
 use bravo_gateway::Gateway;
@@ -32,7 +32,7 @@ pub fn run(config: Config) -> BoxFuture<'static, anyhow::Result<()>> {
 }
 
 async fn run_alone(config: Config) -> anyhow::Result<()> {
-    let export = Export::new(std::env::vars());
+    let export = Export::new(environment());
     let telemetry = Telemetry::init(&config)?;
     export.start(&config);
     let stop = CancellationToken::new();
@@ -59,7 +59,7 @@ pub async fn serve(
     started(&node.cluster);
     export.trace(&node.services);
     let gateway = Gateway::bind(node.services.clone(), config, telemetry).await?;
-    gateway.export(export);
+    let last_metrics = gateway.export(export);
     let [notice, patience] = [config.shutdown.notice_ms, config.shutdown.drain_ms].map(Duration::from_millis);
     // Agents, requests and leaderships have the time to drain one after the other; files take a moment to close.
     let longest = notice + 3 * patience + CLOSING;
@@ -95,6 +95,7 @@ pub async fn serve(
     }
     sd::stopping("draining", longest);
     gateway.await.context("the gateway failed")??;
+    last_metrics.await;
     node.stop(patience).await;
     Ok(())
 }

@@ -88,10 +88,11 @@ impl Gateway {
     }
 
     /// Gives the export this node's metrics and, if it has traces, puts the contexts of callers into what they start.
-    pub fn export(&self, export: &Export) {
+    /// What is returned gives it the metrics a last time.
+    pub fn export(&self, export: &Export) -> impl Future<Output = ()> + use<> {
         self.app.has_traces.store(export.has_traces(), Ordering::Relaxed);
         let app = self.app.clone();
-        export.measure(&self.app.cluster, move || gauges::text(app.clone()));
+        export.measure(&self.app.cluster, Arc::new(move || Box::pin(gauges::text(app.clone()))))
     }
 
     /// The address that it is bound to.

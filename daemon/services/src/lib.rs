@@ -12,6 +12,7 @@ mod effects;
 pub mod ends;
 mod last_reported;
 pub mod otlp;
+mod retry_after;
 pub mod scaling;
 pub mod schedules;
 pub mod streams;

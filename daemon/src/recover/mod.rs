@@ -20,7 +20,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use bravo_api::json::MissingArtifacts;
 use bravo_cluster::raft::replay::{Replayed, empty, newest_stamp, replay};
-use bravo_common::config::Config;
+use bravo_common::config::{Config, environment};
 use bravo_common::ids::{GroupId, META_GROUP};
 use bravo_common::time::wall_clock;
 use bravo_services::backup::{Missing, each_chunk, failed};
@@ -145,7 +145,7 @@ fn run(options: Options) -> anyhow::Result<Report> {
 }
 
 fn load(path: &Path) -> anyhow::Result<Config> {
-    Config::load(path, std::env::vars()).map_err(|errors| {
+    Config::load(path, environment()).map_err(|errors| {
         let lines: Vec<String> = errors.iter().map(ToString::to_string).collect();
         anyhow::Error::msg(lines.join("\n"))
     })

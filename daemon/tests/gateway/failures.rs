@@ -1,5 +1,8 @@
 //! A node that can do only half of its work ends, and says why.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::process::Command;
 use std::time::Duration;
 
 use bravo_daemon::run;
@@ -19,4 +22,13 @@ async fn a_node_ends_when_an_essential_task_panics_and_not_for_a_request() {
     });
     let ended = tokio::time::timeout(Duration::from_secs(60), served).await.expect("it goes on, half dead");
     assert_eq!(format!("{:#}", ended.unwrap_err()), "timers of nobody panicked: on purpose");
+}
+
+#[test]
+fn a_variable_that_is_not_utf_8_is_no_failure() {
+    let mut bravod = Command::new(env!("CARGO_BIN_EXE_bravod"));
+    let ended =
+        bravod.args(["--config", "/no/such/file"]).env("LEGACY", OsStr::from_bytes(b"caf\xe9")).output().unwrap();
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert!(said.contains("/no/such/file") && !said.contains("panicked"), "{said}");
 }

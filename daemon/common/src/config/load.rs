@@ -178,6 +178,11 @@ pub fn variable(section: &str, key: &str) -> String {
     format!("{ENV_PREFIX}{}__{}", section.to_uppercase(), key.to_uppercase())
 }
 
+/// The variables of this process. What is not UTF-8 in them is replaced, where `std::env::vars` would panic.
+pub fn environment() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
+}
+
 fn all_variables() -> impl Iterator<Item = String> {
     SECTIONS.iter().flat_map(|section| section.keys.iter().map(|key| variable(section.name, key.name)))
 }

@@ -37,7 +37,7 @@ pub use edge::{
 pub use engine::{Raft, Storage};
 pub use key::{KeyDoc, Kind, SectionDoc};
 pub use load::Reading;
-pub use load::{nearly_named, variable};
+pub use load::{environment, nearly_named, variable};
 pub use place::{Advertise, Auth, Cluster, Listen, Member, Node, Tls};
 pub use scaling::{ActuatorKind, Pool, Scaling, Target, TargetKind};
 

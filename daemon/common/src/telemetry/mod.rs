@@ -60,7 +60,7 @@ impl Telemetry {
     pub fn init(config: &Config) -> Result<Self, TelemetryError> {
         logs::init(&config.log, std::env::var("RUST_LOG").ok().as_deref())?;
         tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting");
-        for warning in config.warnings(std::env::vars()) {
+        for warning in config.warnings(crate::config::environment()) {
             tracing::warn!(key = warning.key, detail = warning.detail, "the configuration may not say what is meant");
         }
         labels::bound_queues(config.limits.queue_labels_max as usize);

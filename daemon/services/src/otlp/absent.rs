@@ -2,7 +2,9 @@
 
 use bravo_cluster::Cluster;
 use bravo_common::config::Config;
+use futures_util::future::BoxFuture;
 
+use super::Read;
 use crate::Services;
 
 /// Sends nothing, and says so to whoever asks for an export.
@@ -37,7 +39,9 @@ impl Export {
     pub fn trace(&self, _: &Services) {}
 
     /// Does nothing.
-    pub fn measure<F: Future<Output = String>>(&self, _: &Cluster, _: impl Fn() -> F) {}
+    pub fn measure(&self, _: &Cluster, _: Read) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
 
     /// Does nothing.
     pub async fn close(&self) {}

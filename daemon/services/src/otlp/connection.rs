@@ -1,53 +1,30 @@
 //! One kept connection to a receiver. Both protocols are a POST of the same bytes: gRPC frames them, and has its status elsewhere.
 
 use std::io::Write;
-use std::time::Duration;
 
 use bytes::buf::Chain;
 use bytes::{Buf, Bytes};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST, RETRY_AFTER, TE, USER_AGENT};
-use http::{HeaderMap, Request, Response};
-use http_body_util::{BodyExt, Full, Limited};
+use http::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST, TE, USER_AGENT};
+use http::{Request, Response};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper::rt::Executor;
 use hyper_util::rt::TokioIo;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
-use prost::Message;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tonic::{Code, Status};
 
+use super::answer::{ANSWER_BYTES_MAX, Failed, judge};
 use super::target::Target;
-
-/// Bytes of an answer that are read.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
-/// What stands before a message of gRPC: whether it is compressed, and its length.
-const FRAME_BYTES: usize = 5;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 /// What stands before a message, and the message, which is not copied for that.
 type Framed = Chain<Bytes, Bytes>;
-
-/// Why not all of a request was taken.
-pub(super) enum Failed {
-    /// Another try may help.
-    ForNow { detail: String, retry_after: Option<Duration> },
-    /// So many of its items are refused for good, at most all.
-    Rejected { detail: String, count: usize },
-}
-
-impl Failed {
-    pub(super) fn detail(&self) -> &str {
-        let (Self::ForNow { detail, .. } | Self::Rejected { detail, .. }) = self;
-        detail
-    }
-}
 
 /// Connects when there is something to send.
 pub(super) struct Connection {
@@ -116,7 +93,13 @@ impl Connection {
             None => self.connect().await?,
         };
         let (mut head, body) = open.send(self.request(body)?).await?.into_parts();
-        let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await?;
+        let body = match Limited::new(body, ANSWER_BYTES_MAX).collect().await {
+            // Its status says enough, but over gRPC, where that comes last.
+            Err(error) if error.is::<LengthLimitError>() && !self.target.is_grpc => {
+                return Ok(Response::from_parts(head, Bytes::new()));
+            }
+            body => body?,
+        };
         head.headers.extend(body.trailers().cloned().unwrap_or_default());
         self.open = Some(open);
         Ok(Response::from_parts(head, body.to_bytes()))
@@ -187,35 +170,4 @@ impl Open {
             }
         }
     }
-}
-
-/// What an answer means, by the lists of OTLP's specification.
-fn judge(answer: &Response<Bytes>, is_grpc: bool) -> Result<(), Failed> {
-    let failed = |detail, may_pass| match may_pass {
-        true => Failed::ForNow { detail, retry_after: retry_after(answer.headers()) },
-        false => Failed::Rejected { detail, count: usize::MAX },
-    };
-    if !answer.status().is_success() {
-        return Err(failed(format!("HTTP {}", answer.status()), matches!(answer.status().as_u16(), 429 | 502..=504)));
-    }
-    if is_grpc {
-        let status = Status::from_header_map(answer.headers()).unwrap_or_else(|| Status::unknown("no status"));
-        use Code::{Aborted, Cancelled, DataLoss, DeadlineExceeded, OutOfRange, Unavailable};
-        let may_pass =
-            [Aborted, Cancelled, DataLoss, DeadlineExceeded, OutOfRange, Unavailable].contains(&status.code());
-        if status.code() != Code::Ok {
-            return Err(failed(format!("gRPC {:?}: {}", status.code(), status.message()), may_pass));
-        }
-    }
-    // The answers of all three signals have the same fields.
-    let message = answer.body().get(if is_grpc { FRAME_BYTES } else { 0 }..).unwrap_or_default();
-    let partly = ExportTraceServiceResponse::decode(message).ok().and_then(|answer| answer.partial_success);
-    match partly.filter(|partly| partly.rejected_spans > 0) {
-        Some(partly) => Err(Failed::Rejected { detail: partly.error_message, count: partly.rejected_spans as usize }),
-        None => Ok(()),
-    }
-}
-
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    headers.get(RETRY_AFTER)?.to_str().ok()?.trim().parse().ok().map(Duration::from_secs)
 }

@@ -18,11 +18,13 @@ use super::sender::Sender;
 use super::settings::Settings;
 use super::target::Signal;
 use super::traces::Traces;
-use super::{logs, metrics};
+use super::{Read, logs, metrics};
 use crate::Services;
 
 /// How long a process that ends goes on sending what it has.
 const CLOSING: Duration = Duration::from_secs(3);
+/// How long it waits for its last metrics.
+const LAST_READING: Duration = Duration::from_secs(1);
 
 /// What this process sends, and where; by default nothing. Cheap to clone.
 #[derive(Clone, Default)]
@@ -78,20 +80,18 @@ impl Export {
         self.senders.spawn(Sender::new(target.clone()).drain(queue, |request| vec![request], self.closing.clone()));
     }
 
-    /// Sends a node's metrics, which `read` gives as `/metrics` does.
-    pub fn measure<F>(&self, cluster: &Cluster, read: impl Fn() -> F + Send + 'static)
-    where
-        F: Future<Output = String> + Send + 'static,
-    {
-        self.measure_by(cluster, Box::new(move || Box::pin(read())));
-    }
-
-    /// Not generic, so that the clients of HTTP and gRPC are compiled in this crate alone.
-    fn measure_by(&self, cluster: &Cluster, read: Box<dyn Fn() -> BoxFuture<'static, String> + Send>) {
-        if let Some((target, interval)) = &self.settings.metrics {
-            let sending = metrics::run(Sender::new(target.clone()), self.origin(cluster), *interval, read);
-            cluster.tasks.spawn_essential("exporting metrics", sending);
-        }
+    /// Sends a node's metrics, which `read` gives as `/metrics` does. What is returned reads them a last time.
+    pub fn measure(&self, cluster: &Cluster, read: Read) -> BoxFuture<'static, ()> {
+        let Some((target, interval)) = &self.settings.metrics else { return Box::pin(async {}) };
+        let (mut sender, origin, senders) = (Sender::new(target.clone()), self.origin(cluster), self.senders.clone());
+        let each = read.clone();
+        let sending = metrics::run(Sender::new(target.clone()), self.origin(cluster), *interval, move || each());
+        cluster.tasks.spawn_essential("exporting metrics", sending);
+        Box::pin(async move {
+            if let Ok(text) = tokio::time::timeout(LAST_READING, read()).await {
+                senders.spawn(async move { metrics::send(&mut sender, &origin, text).await });
+            }
+        })
     }
 
     /// Sends what still waits, if the receiver takes it soon.

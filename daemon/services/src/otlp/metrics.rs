@@ -41,9 +41,14 @@ where
     loop {
         ticks.tick().await;
         let reading = read();
-        for request in requests(&origin, &reading.await) {
-            sender.send(request, Duration::ZERO, &CancellationToken::new()).await;
-        }
+        send(&mut sender, &origin, reading.await).await;
+    }
+}
+
+/// Sends one reading.
+pub(super) async fn send(sender: &mut Sender, origin: &Origin, text: String) {
+    for request in requests(origin, &text) {
+        sender.send(request, Duration::ZERO, &CancellationToken::new()).await;
     }
 }
 

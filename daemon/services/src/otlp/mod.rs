@@ -11,6 +11,8 @@
 #[cfg(not(feature = "otlp"))]
 mod absent;
 #[cfg(feature = "otlp")]
+mod answer;
+#[cfg(feature = "otlp")]
 mod connection;
 #[cfg(feature = "otlp")]
 mod export;
@@ -43,3 +45,6 @@ mod wire;
 pub use absent::Export;
 #[cfg(feature = "otlp")]
 pub use export::Export;
+
+/// Gives the text of `/metrics`.
+pub type Read = std::sync::Arc<dyn Fn() -> futures_util::future::BoxFuture<'static, String> + Send + Sync>;

@@ -1,17 +1,19 @@
 //! Sends one signal's requests, one at a time, and counts what becomes of them.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bravo_common::telemetry::events::{Exported, ReceiverChanged};
 use bytes::Bytes;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::connection::{Connection, Failed};
+use super::answer::Failed;
+use super::connection::Connection;
 use super::queue::{Queue, Waiting};
 use super::target::Target;
 
-/// For how long a request is tried again. Meanwhile the queue takes what comes.
+/// For how long a request is tried again, and the longest pause that a receiver may ask for. Meanwhile the queue takes what comes.
 const PATIENCE: Duration = Duration::from_secs(60);
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(8);
@@ -31,11 +33,14 @@ pub(super) struct Sender {
     connection: Connection,
     /// Trouble was told of, and has not ended.
     is_failing: bool,
+    /// The end of the pause after a failure. It holds for the next request too.
+    not_before: Instant,
 }
 
 impl Sender {
     pub(super) fn new(target: Target) -> Self {
-        Self { signal: target.signal.name(), connection: Connection::new(target), is_failing: false }
+        let (signal, not_before) = (target.signal.name(), Instant::now());
+        Self { signal, connection: Connection::new(target), is_failing: false, not_before }
     }
 
     /// Empties a queue until the process is closing and nothing is left.
@@ -59,9 +64,13 @@ impl Sender {
 
     /// Tries until the receiver takes the request or refuses it for good, or for so long; once more when `closing`.
     pub(super) async fn send(&mut self, request: Request, patience: Duration, closing: &CancellationToken) {
-        let (until, mut pause) = (Instant::now() + patience, FIRST_PAUSE);
         let body = self.connection.body(request.bytes).await;
+        let (mut first_try, mut pause) = (None, FIRST_PAUSE);
         let (lost, reason) = loop {
+            if Instant::now() < self.not_before {
+                closing.run_until_cancelled(tokio::time::sleep_until(self.not_before)).await;
+            }
+            let first_try = *first_try.get_or_insert_with(Instant::now);
             let sent = self.connection.send(&body).await;
             self.tell(sent.as_ref().err().map(Failed::detail));
             match sent {
@@ -69,11 +78,11 @@ impl Sender {
                 Err(Failed::Rejected { count, .. }) => break (count.min(request.count), "rejected"),
                 Err(Failed::ForNow { retry_after, .. }) => {
                     // Nodes that lost their receiver together do not come back together.
-                    let wait = pause.mul_f64(rand::random_range(0.5..1.0)).max(retry_after.unwrap_or_default());
-                    if closing.is_cancelled() || wait > until.saturating_duration_since(Instant::now()) {
+                    let own = pause.mul_f64(rand::random_range(0.5..1.0));
+                    self.not_before = Instant::now() + own.max(retry_after.unwrap_or_default().min(PATIENCE));
+                    if closing.is_cancelled() || first_try.elapsed() >= patience {
                         break (request.count, "unreachable");
                     }
-                    closing.run_until_cancelled(tokio::time::sleep(wait)).await;
                     pause = (pause * 2).min(PAUSE_MAX);
                 }
             }

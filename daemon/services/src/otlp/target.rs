@@ -77,6 +77,10 @@ impl Target {
         let wrong = || format!("{name}: a URL such as {usual}, without a password");
         let uri: Uri = endpoint.parse().map_err(|_| wrong())?;
         let authority = uri.authority().filter(|host| !host.as_str().contains('@')).ok_or_else(wrong)?.clone();
+        // A port that is no port would count as none, and all would go to 80 or 443.
+        if authority.port_u16().is_none() && authority.as_str().trim_end_matches(':') != authority.host() {
+            return Err(wrong());
+        }
         let is_encrypted = match uri.scheme_str() {
             Some("https") => true,
             Some("http") => false,
@@ -144,4 +148,22 @@ fn tls(signal: Signal, set: &Variables, is_grpc: bool) -> Result<Arc<ClientConfi
     };
     config.alpn_protocols = vec![if is_grpc { b"h2".to_vec() } else { b"http/1.1".to_vec() }];
     Ok(Arc::new(config))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endpoint_with_a_port_that_is_none_is_refused() {
+        let port = |endpoint: &str| {
+            let set = [("OTEL_EXPORTER_OTLP_ENDPOINT".to_owned(), endpoint.to_owned())].into();
+            Target::read(Signal::Traces, &set, Duration::ZERO).ok().map(|target| target.authority.port_u16())
+        };
+        assert_eq!(
+            ["http://a:4318", "http://a/", "http://[::1]"].map(port),
+            [Some(Some(4318)), Some(None), Some(None)]
+        );
+        assert_eq!(["http://a:99999", "http://a:otlp"].map(port), [None, None]);
+    }
 }

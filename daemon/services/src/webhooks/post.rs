@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use http::header::{CONNECTION, CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT};
+use http::header::{CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
@@ -20,6 +20,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::address::{Target, is_public, private};
+use crate::retry_after::retry_after;
 
 /// Longest time to connect to one of a name's addresses.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
@@ -150,15 +151,8 @@ async fn exchange(
     }
 }
 
-/// Seconds, or a date.
 fn retry_after_ms(headers: &HeaderMap, now: SystemTime) -> Option<u64> {
-    let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
-    if let Ok(seconds) = text.parse::<u64>() {
-        return Some(seconds.saturating_mul(1_000));
-    }
-    let until = httpdate::parse_http_date(text).ok()?;
-    let left = until.duration_since(now).unwrap_or_default();
-    Some(u64::try_from(left.as_millis()).unwrap_or(u64::MAX))
+    retry_after(headers, now).map(|pause| u64::try_from(pause.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// With the innermost cause: the outer ones only say where it came up.
@@ -244,7 +238,7 @@ mod tests {
         let (address, _) = receiver("HTTP/1.1 500 Broken\r\nretry-after: 7\r\ncontent-length: 0\r\n\r\n").await;
         assert_eq!(post(&format!("http://{address}/"), true).await.unwrap().retry_after_ms, None);
         let mut headers = HeaderMap::new();
-        headers.insert(RETRY_AFTER, HeaderValue::from_static("Thu, 01 Jan 1970 00:01:00 GMT"));
+        headers.insert(http::header::RETRY_AFTER, HeaderValue::from_static("Thu, 01 Jan 1970 00:01:00 GMT"));
         assert_eq!(retry_after_ms(&headers, UNIX_EPOCH + Duration::from_secs(20)), Some(40_000));
         assert_eq!(retry_after_ms(&headers, UNIX_EPOCH + Duration::from_secs(90)), Some(0));
     }

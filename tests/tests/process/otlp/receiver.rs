@@ -38,6 +38,10 @@ pub(super) enum Mood {
     #[default]
     Takes,
     IsBusy,
+    /// Over HTTP: asks for a minute's pause.
+    IsSpent,
+    /// Over HTTP: takes them, with a long answer.
+    Talks,
     Hangs,
     Refuses,
     RefusesOne,
@@ -105,8 +109,13 @@ impl Receiver {
             self.0.lock().logs.extend(ExportLogsServiceRequest::decode(&body[..]).unwrap().resource_logs);
         } else {
             match self.take(ExportTraceServiceRequest::decode(&body[..]).unwrap()).await {
+                Ok(_) if matches!(self.0.lock().mood, Mood::Talks) => *answer.body_mut() = vec![b' '; 1 << 17].into(),
                 Ok(taken) => *answer.body_mut() = taken.encode_to_vec().into(),
                 Err(Code::Unavailable) => *answer.status_mut() = StatusCode::SERVICE_UNAVAILABLE,
+                Err(Code::ResourceExhausted) => {
+                    *answer.status_mut() = StatusCode::TOO_MANY_REQUESTS;
+                    answer.headers_mut().insert("retry-after", 60.into());
+                }
                 Err(_) => *answer.status_mut() = StatusCode::BAD_REQUEST,
             }
         }
@@ -117,7 +126,8 @@ impl Receiver {
         let mood = self.0.lock().mood;
         self.0.lock().tries += 1;
         let partial_success = match mood {
-            Mood::Takes => None,
+            Mood::Takes | Mood::Talks => None,
+            Mood::IsSpent => return Err(Code::ResourceExhausted),
             Mood::IsBusy => return Err(Code::Unavailable),
             Mood::Hangs => std::future::pending().await,
             Mood::Refuses => return Err(Code::InvalidArgument),

@@ -111,7 +111,7 @@ impl Tier {
 /// The bucket that a section of the configuration names.
 #[cfg(feature = "s3")]
 pub(crate) fn shared(section: &str, config: &Cold, bucket: &str) -> anyhow::Result<Arc<dyn ObjectStore>> {
-    super::bucket::open(section, config, bucket, std::env::vars())
+    super::bucket::open(section, config, bucket, bravo_common::config::environment())
 }
 
 #[cfg(not(feature = "s3"))]
