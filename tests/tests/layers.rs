@@ -101,7 +101,7 @@ const ORDER: [(&str, &str); 4] = [
     ),
     (
         "daemon/services/src",
-        "last_reported waits dispatch streams ends schedules subworkflow_inputs effects
+        "last_reported retry_after waits dispatch streams ends schedules subworkflow_inputs effects
          webhooks bulk artifacts backup scaling admission otlp",
     ),
 ];
