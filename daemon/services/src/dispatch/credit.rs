@@ -69,7 +69,7 @@ impl Credit {
         self.state.lock().closed
     }
 
-    /// Credit that may be asked for now.
+    /// Credit that an ask may take.
     pub fn open(&self) -> u32 {
         self.state.lock().open()
     }
