@@ -59,7 +59,7 @@ impl<'a> Again<'a> {
         }
     }
 
-    /// What another call under the key was given while this one waited in vain, as far as it is still leased. That one's
+    /// What another call under the key was given while this one waited in vain, but for leases that have run out. That one's
     /// caller may be gone: this one would not have come otherwise.
     pub(super) async fn meanwhile(&self) -> Vec<proto::LeasedJob> {
         let left = self.call.deadline.saturating_duration_since(Instant::now());
