@@ -9,8 +9,10 @@ const IN_A_ROW: u32 = 32;
 /// They come within this time, else there is too little to do for a move to be worth it.
 const WITHIN: Duration = Duration::from_secs(5);
 
-/// Time between two moves: nodes may disagree about where the work is best done.
-const SETTLED: Duration = Duration::from_secs(30);
+/// Nodes may disagree about where the work is best done. So a stream moves once in this time, on average.
+const MOVE_EVERY: Duration = Duration::from_secs(30);
+/// Moves that it may make ahead of that: leaders change several times in a row when a cluster starts or is upgraded.
+const MOVES_AHEAD: u32 = 3;
 
 /// The answers in a row that took the same detour, of the streams that follow one another.
 #[derive(Debug, Default)]
@@ -18,22 +20,24 @@ pub(crate) struct Detours {
     by: String,
     count: u32,
     since: Option<Instant>,
-    moved: Option<Instant>,
+    /// When its moves so far would be over, at one in [`MOVE_EVERY`].
+    paid_at: Option<Instant>,
 }
 
 impl Detours {
     /// Notes by which other node an answer came, empty if by none; true when it is time to go there.
     pub(crate) fn note(&mut self, by: &str, now: Instant) -> bool {
         if by != self.by || self.since.is_none_or(|since| now - since > WITHIN) {
-            *self = Self { by: by.to_owned(), count: 0, since: Some(now), moved: self.moved };
+            *self = Self { by: by.to_owned(), count: 0, since: Some(now), paid_at: self.paid_at };
         }
         self.count += 1;
-        !by.is_empty() && self.count >= IN_A_ROW && self.moved.is_none_or(|moved| now - moved > SETTLED)
+        !by.is_empty() && self.count >= IN_A_ROW && self.paid_at.is_none_or(|at| at <= now + MOVE_EVERY * MOVES_AHEAD)
     }
 
     /// The next stream is at the other node.
     pub(crate) fn moved(&mut self, now: Instant) {
-        *self = Self { moved: Some(now), ..Self::default() };
+        let paid_at = self.paid_at.map_or(now, |at| at.max(now)) + MOVE_EVERY;
+        *self = Self { paid_at: Some(paid_at), ..Self::default() };
     }
 }
 
@@ -57,16 +61,25 @@ mod tests {
     }
 
     #[test]
+    fn a_stream_follows_a_leader_that_changes_right_after_a_move() {
+        let (mut detours, now) = (Detours::default(), Instant::now());
+        for leader in ["a:1", "b:1", "c:1"] {
+            assert_eq!((1..1_000).find(|_| detours.note(leader, now)), Some(32), "{leader}");
+            detours.moved(now);
+        }
+    }
+
+    #[test]
     fn two_nodes_that_send_it_to_each_other_do_not_keep_it_moving() {
         let (mut detours, begin) = (Detours::default(), Instant::now());
         let mut moves = 0;
-        for ms in 0..60_000 {
+        for ms in 0..600_000 {
             let now = begin + Duration::from_millis(ms);
             if detours.note(if moves % 2 == 0 { "b:1" } else { "a:1" }, now) {
                 detours.moved(now);
                 moves += 1;
             }
         }
-        assert_eq!(moves, 2);
+        assert_eq!(moves, 20 + MOVES_AHEAD, "two a minute");
     }
 }
