@@ -12,7 +12,8 @@ const THREADS_MAX: usize = 4;
 
 /// None where the machine gives no threads.
 static THREADS: LazyLock<Option<Runtime>> = LazyLock::new(|| {
-    let threads = available_parallelism().map_or(1, Into::into).min(THREADS_MAX);
+    // One core is left to the caller. On two cores a second thread would mostly be woken for nothing.
+    let threads = available_parallelism().map_or(1, |cores| cores.get() - 1).clamp(1, THREADS_MAX);
     let runtime = Builder::new_multi_thread().worker_threads(threads).thread_name("bravo-client").enable_all().build();
     runtime.inspect_err(|error| tracing::warn!(%error, "no threads of its own; the caller's are used")).ok()
 });
