@@ -2,6 +2,7 @@
 
 pub mod alone;
 pub mod clock;
+mod company;
 mod digests;
 pub mod effects;
 pub mod failures;

@@ -3,7 +3,7 @@
 //! Batches form by themselves, and grow under load, bounded by count and bytes. Large entries may be in flight several
 //! at once, so that the next one is on disk while the last one is being answered. An entry costs much the same however
 //! little it carries, so a small batch waits for the entry before it, and under load a moment longer to gather more
-//! commands. A single caller that waits for each answer never waits for a timer.
+//! commands: `company.rs` decides that.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,6 +21,7 @@ use openraft::impls::ProgressResponder;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::company::Company;
 use super::group::RaftHandle;
 use super::lease::quorum_silence;
 use super::replica::Replica;
@@ -83,10 +84,6 @@ impl Default for ProposerOptions {
 const LARGE_COMMANDS: usize = 64;
 /// Nor does one of this many bytes.
 const LARGE_BYTES: usize = 64 << 10;
-/// A batch of this many commands does not wait for more.
-const COMPANY: usize = 8;
-/// If commands queued up behind an entry, the next entry begins at least this long after it.
-const COMPANY_WAIT: Duration = Duration::from_millis(3);
 
 /// After this long without an answer from a majority, a leader proposes nothing more, and reports the outcome of
 /// pending commands as unknown.
@@ -162,24 +159,22 @@ async fn run(
     let mut inflight = FuturesOrdered::new();
     let mut waiting: VecDeque<Vec<ReplySender>> = VecDeque::new();
     let mut arrived: Vec<Proposal> = Vec::new();
-    let mut last_began = Instant::now();
-    let mut company_until = None;
+    let mut company = Company::new(Instant::now());
     let mut looks = tokio::time::interval(QUORUM_SILENCE_MAX / 5);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let is_cut_off = || quorum_silence(&raft, &replica).is_some_and(|silence| silence > QUORUM_SILENCE_MAX);
     loop {
-        let may_go = match company_until {
-            _ if arrived.is_empty() => false,
-            _ if is_large(&arrived) => inflight.len() < options.inflight_max,
-            Some(_) if arrived.len() < COMPANY => false,
-            _ => inflight.is_empty(),
+        let company_until = company.until(arrived.len());
+        let may_go = if is_large(&arrived) {
+            inflight.len() < options.inflight_max
+        } else {
+            !arrived.is_empty() && inflight.is_empty() && company_until.is_none()
         };
         if may_go {
             let_others_run().await;
             let room = options.batch_commands_max.saturating_sub(arrived.len());
             arrived.extend(std::iter::from_fn(|| receiver.try_recv().ok()).take(room));
-            company_until = None;
-            last_began = Instant::now();
+            company.entry_begins(Instant::now());
             if let Some(leader) = replica.foreign_leader().or_else(|| is_cut_off().then_some(None)) {
                 for proposal in arrived.drain(..) {
                     let _ = proposal.reply.send(Err(ProposeError::NotLeader(leader)));
@@ -214,12 +209,12 @@ async fn run(
                     Err(_) => Err(ProposeError::Unknown("the leader stepped down".into())),
                 };
                 answer_all(replies, result);
-                if inflight.is_empty() && !arrived.is_empty() {
-                    company_until = Some(last_began + COMPANY_WAIT);
+                if inflight.is_empty() {
+                    company.answered(arrived.len(), Instant::now());
                 }
             }
-            () = tokio::time::sleep_until(company_until.unwrap_or(last_began)), if company_until.is_some() => {
-                company_until = None;
+            () = tokio::time::sleep_until(company_until.unwrap_or_else(Instant::now)), if company_until.is_some() => {
+                company.ran_out(arrived.len(), Instant::now());
             }
             _ = looks.tick(), if !inflight.is_empty() => {
                 if is_cut_off() {
@@ -232,6 +227,7 @@ async fn run(
                 if count == 0 {
                     break;
                 }
+                company.arrived(Instant::now());
             }
         }
     }

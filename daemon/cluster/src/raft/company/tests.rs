@@ -1,0 +1,99 @@
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::*;
+
+const STEP: Duration = Duration::from_micros(100);
+const STEPS_PER_SECOND: usize = 10_000;
+/// Steps from an entry's begin to its answers.
+const ENTRY_STEPS: usize = 7;
+/// Steps from those to the first caller's next command. The other callers follow, one in each step.
+const CALLER_STEPS: usize = 3;
+
+/// A proposer in virtual time.
+struct Proposer {
+    company: Company,
+    now: Instant,
+}
+
+/// What it did in one second.
+#[derive(Debug, Default)]
+struct Second {
+    commands: usize,
+    entries: usize,
+    waits_ran_out: usize,
+}
+
+impl Proposer {
+    fn new() -> Self {
+        let now = Instant::now();
+        Self { company: Company::new(now), now }
+    }
+
+    /// So many callers begin one after the other, and each awaits its answers.
+    fn with_callers(&mut self, callers: usize) -> Second {
+        self.run((0..STEPS_PER_SECOND).map(|step| usize::from(step < callers)).collect(), true)
+    }
+
+    /// Commands arrive at random.
+    fn with_rate(&mut self, per_second: u32) -> Second {
+        let mut rng = StdRng::seed_from_u64(1);
+        let arrives = |_| usize::from(rng.random_ratio(per_second, STEPS_PER_SECOND as u32));
+        self.run((0..STEPS_PER_SECOND).map(arrives).collect(), false)
+    }
+
+    fn run(&mut self, mut arrivals: Vec<usize>, come_back: bool) -> Second {
+        let Self { company, now } = self;
+        let (mut second, mut batch, mut under_way) = (Second::default(), 0, None);
+        for step in 0..STEPS_PER_SECOND {
+            *now += STEP;
+            if let Some((_, commands)) = under_way.take_if(|(ends, _)| *ends == step) {
+                company.answered(batch, *now);
+                if come_back {
+                    arrivals.iter_mut().skip(step + CALLER_STEPS).take(commands).for_each(|next| *next += 1);
+                }
+            }
+            if arrivals[step] > 0 {
+                batch += arrivals[step];
+                company.arrived(*now);
+            }
+            if company.until(batch).is_some_and(|until| until <= *now) {
+                company.ran_out(batch, *now);
+                second.waits_ran_out += 1;
+            }
+            if batch > 0 && under_way.is_none() && company.until(batch).is_none() {
+                company.entry_begins(*now);
+                second.entries += 1;
+                second.commands += batch;
+                under_way = Some((step + ENTRY_STEPS, std::mem::take(&mut batch)));
+            }
+        }
+        second
+    }
+}
+
+#[test]
+fn a_lone_caller_waits_once_at_most_whatever_load_came_before() {
+    let mut proposer = Proposer::new();
+    assert_eq!(proposer.with_callers(1).waits_ran_out, 0);
+    proposer.with_rate(2_000);
+    assert!(proposer.with_callers(1).waits_ran_out <= 1);
+}
+
+#[test]
+fn a_few_callers_share_entries_and_seldom_wait_for_the_timer() {
+    for callers in 2..=ENOUGH {
+        let second = Proposer::new().with_callers(callers);
+        assert!(second.waits_ran_out <= 6, "{callers}: {second:?}");
+        assert!(second.commands * 2 >= second.entries * callers, "{callers}: {second:?}");
+    }
+}
+
+#[test]
+fn steady_arrivals_are_gathered_also_after_a_time_of_few_callers() {
+    let mut proposer = Proposer::new();
+    proposer.with_callers(2);
+    proposer.with_rate(2_000);
+    let second = proposer.with_rate(2_000);
+    assert!(second.commands > 1_800 && second.entries < 400, "{second:?}");
+}
