@@ -40,6 +40,7 @@ async fn another_node_finishes_a_bulk_action() {
         }
         tokio::time::sleep(Duration::from_millis(if is_killed { 200 } else { 2 })).await;
     }
+    assert!(is_killed, "inconclusive: none of its forty steps was seen");
     let left = ask(&procs, Method::GET, "/api/v1/jobs?state=ready&consistency=linearizable", None).await;
     let left = left["jobs"].as_array().unwrap();
     assert!(left.iter().all(|job| job["metadata"]["attributes"]["goes"] == false), "{left:?}");

@@ -19,6 +19,7 @@ mod fairness;
 mod full_disk;
 mod healing;
 mod kills;
+mod lag;
 mod late;
 mod links;
 mod members;

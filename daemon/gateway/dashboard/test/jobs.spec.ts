@@ -52,6 +52,9 @@ test("a count of dead jobs leads to them, and they are retried and redriven", as
     await dashboard.confirm("Redrive");
     await dashboard.told("Put 1 job back.");
     expect((await work.job(id)).state).toBe("ready");
+    await work.succeed("faxes", { pages: 3 });
+    await dashboard.open(`jobs/${id}`);
+    await expect(dashboard.card("Result")).toContainText('"pages": 3');
 });
 
 test("a job is enqueued, cancelled and run again, and its large numbers stay as they are", async ({
@@ -170,4 +173,19 @@ test("questions are answered by a form from their schema, which keeps what is ty
     await expect(form).toHaveCount(0);
     expect(await work.noted(first, "tea")).toEqual({ size: 2, count: 3, extras: ["sugar"], to: { city: "Leeds" } });
     expect(await work.noted(second, "bill")).toBe(false);
+});
+
+test("a question without a schema is answered with yes, or with any value", async ({ dashboard, work }) => {
+    const ask = async (name: string, title: string) => {
+        const id = await work.enqueue("tailors");
+        await work.park(await work.lease("tailors"), name, { title });
+        return () => work.noted(id, name);
+    };
+    const fits = await ask("fits", "Does it fit?");
+    const length = await ask("length", "How long?");
+    await dashboard.open("inbox");
+    await dashboard.button("Yes", dashboard.card("Does it fit?")).click();
+    await expect.poll(fits).toBe(true);
+    await dashboard.confirm("Answer otherwise", { Answer: '{"cm": 80}' }, dashboard.card("How long?"));
+    await expect.poll(length).toEqual({ cm: 80 });
 });

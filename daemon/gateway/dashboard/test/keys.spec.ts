@@ -100,8 +100,11 @@ test("an administrator moves the lead of a partition", async ({ dashboard, nodes
     await signIn(dashboard, nodes.key);
     await dashboard.button("Transfer", dashboard.row("Partition 1")).click();
     await dashboard.dialog.getByLabel("To node").selectOption({ index: 1 });
+    const to = await dashboard.dialog.getByLabel("To node").locator("option:checked").innerText();
     await dashboard.button("Transfer", dashboard.dialog).click();
-    await dashboard.told(/Node \d leads partition 1\./);
+    await dashboard.told(`Node ${to} leads partition 1.`);
+    await expect(dashboard.row("Partition 1").locator("[data-label=Leader]")).toHaveText(`Node ${to}`);
+    await expect(dashboard.row("Partition 1").locator("[data-label='Largest lag']")).toHaveText("0");
     await dashboard.open("audit");
     await expect(dashboard.row("cluster.transfer")).toContainText("ok");
 });

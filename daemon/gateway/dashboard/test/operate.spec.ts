@@ -97,6 +97,16 @@ test("charts have what happened before the page was opened, and the page follows
     expect([asked.has("/api/v1/changes"), asked.has("/api/v1/events")]).toEqual([true, false]);
 });
 
+test("a view follows the node's events without its timer", async ({ dashboard, page, work }) => {
+    await page.addInitScript(() => void Object.assign(window, { setInterval: () => 0 }));
+    await dashboard.open("jobs?queue=tickers");
+    await expect(page.getByRole("banner")).toContainText("Live");
+    await expect(page.getByText("Loading…")).toHaveCount(0);
+    // A replica may answer before it has the latest job, so more follow.
+    const shownAfterAnother = () => work.enqueue("tickers").then(() => page.locator("tbody .id").count());
+    await expect.poll(shownAfterAnother).toBeGreaterThan(1);
+});
+
 test("the keyboard reaches views, ids and dialogs, and gets its place back", async ({ dashboard, page, work }) => {
     const id = await work.enqueue("typists");
     await dashboard.open("cluster");

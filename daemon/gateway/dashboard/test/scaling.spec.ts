@@ -25,6 +25,7 @@ test("a policy is set, and the decision that follows is listed", async ({ dashbo
     await dashboard.open("scaling/painters");
     await dashboard.confirm("Set policy", { "At least": "4" });
     await expect(dashboard.card("Decisions").locator("[data-label=Needed]").first()).toHaveText("4");
+    await expect(dashboard.card("Decisions").locator("[data-label=Why]").first()).toContainText(/4 and 9|4 agents/);
     expect(await nodes.call<ScalingAnswer>("GET", "/scaling/painters")).toMatchObject({ min: 4, max: 9 });
     await dashboard.page.reload();
     await expect(dashboard.card("Decisions").locator(".legend")).toContainText("Needed 4");

@@ -22,7 +22,11 @@ test("jobs are found by a filter that is in the address, newest first, and a wro
     await expect(found).toHaveText([last, first]);
     await page.getByRole("link", { name: "oldest" }).click();
     await expect(found).toHaveText([first, last]);
+    const byTime = page.waitForRequest((request) =>
+        (new URL(request.url()).searchParams.get("filter") ?? "").includes("enqueued_at > -1h"),
+    );
     await page.getByRole("link", { name: "last hour" }).click();
+    await byTime;
     await search(`metadata.kind = 3 or id = ${last}`);
     await expect(page).toHaveURL(/filter=metadata\.kind/);
     await page.reload();

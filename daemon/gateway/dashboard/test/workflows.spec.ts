@@ -75,6 +75,7 @@ test("a workflow is signalled, rejected, retried, paused, approved and cancelled
     await dashboard.confirm("Send signal", { Value: '{"amount": 5}' });
     await dashboard.confirm("Reject");
     await expect(dashboard.state).toHaveText("failed");
+    await expect(dashboard.card("Graph").getByRole("link")).toHaveClass([/good/, /bad/, /idle/]);
     expect((await nodes.call<TaskAnswer>("GET", `/workflows/${id}/tasks/pay`)).result).toEqual({ amount: 5 });
     await dashboard.button("Retry").click();
     await dashboard.button("Pause").click();
@@ -132,6 +133,8 @@ test("a template is previewed and started by its form", async ({ dashboard, page
     await dashboard.button("Preview").click();
     await expect(dashboard.card("Preview").locator(".notice.bad")).toContainText("who");
     await page.getByLabel("Who").fill("Ann");
+    await dashboard.button("Preview").click();
+    await expect(dashboard.card("Preview")).toContainText(/It would start.*"times": 2/s);
     await dashboard.button("Start").click();
     await expect(dashboard.state).toHaveText("running");
     const id = page.url().split("/").at(-1) ?? "";

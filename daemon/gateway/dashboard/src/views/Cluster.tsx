@@ -54,7 +54,10 @@ function Shown({ cluster: { nodes, meta, partitions, paused } }: { cluster: Clus
                     }}
                 />
             </Card>
-            <Card title="Partitions" note="Only a partition's leader knows how far its followers lag.">
+            <Card
+                title="Partitions"
+                note="Lag counts entries of the log. That of a node that is down is known only to the leader."
+            >
                 <Table
                     rows={groups}
                     id={({ id }) => id}
