@@ -18,6 +18,7 @@ from turns import PATIENT, take_turns
 LOADS = {
     "batches": "--batch 64",
     "single": "--batch 1",
+    "few": "--batch 1 --producers 4 --workers 4 --connections 1",
     "rest": "--batch 1 --transport rest",
     "rate": "--mode mixed --rate 1000 --workers 8",
 }

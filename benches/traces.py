@@ -12,7 +12,7 @@ import socket
 import socketserver
 import statistics
 import threading
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -44,6 +44,11 @@ class Discarding(socketserver.BaseRequestHandler):
     buffer = bytearray(4 << 20)
 
     def handle(self) -> None:
+        # Nodes are killed at the end of a round.
+        with suppress(ConnectionError):
+            self.answer_all()
+
+    def answer_all(self) -> None:
         begun = b""
         while more := self.request.recv(1024):
             begun += more
