@@ -98,8 +98,16 @@ async fn replicas_answer_the_lists_of_a_project_whose_rule_says_so() {
         }
         by_leaders().await - before
     };
-    let (ruled, other) = (of_lists("reports").await, of_lists("shop").await);
-    assert!(ruled < 80 && other >= 160, "{ruled} and {other}");
+    // The node may not have a new rule yet. And leaders answer right after its own writes, such as those of a new cluster.
+    let settles = async |project: &str, is_right: fn(u64) -> bool| {
+        let mut seen = vec![of_lists(project).await];
+        while !seen.iter().copied().any(is_right) {
+            assert!(seen.len() < 10, "{project}: {seen:?}");
+            seen.push(of_lists(project).await);
+        }
+    };
+    settles("reports", |reads| reads < 80).await;
+    assert!(of_lists("shop").await >= 160);
     assert_eq!(bravo(&["clear"]).await, "no rules\n");
-    assert!(of_lists("reports").await >= 160);
+    settles("reports", |reads| reads >= 160).await;
 }
