@@ -87,7 +87,7 @@ async def parked(count: int, nodes: Sequence[int], worker: int) -> None:
     await asyncio.sleep(10)
     each = (memory_kib(nodes) - before) / count / len(nodes)
     took = []
-    for run in runs[:: count // 100]:
+    for run in runs[:: max(1, count // 100)]:
         sent = time.time()
         await run.signal("go")
         took.append(await run.result() - sent)
