@@ -28,6 +28,8 @@ flags+=("${maps[@]/#/--remap-path-prefix=}")
 pgo=${4:-} options=()
 if [ -n "$pgo" ]; then
     flags+=("-Cprofile-use=$pgo")
+    # The counts say which code is cold. A function that is optimised for size would gain little from them.
+    export CARGO_PROFILE_DIST_OPT_LEVEL=3
     # Cargo's default. cargo-zigbuild turns it off, which changes those names too.
     options=(--config target-applies-to-host=true)
 fi

@@ -14,7 +14,7 @@ if [ ! -x "$profdata" ]; then
 fi
 
 # Counts go by the names of functions, which have a hash of cargo's profile, features and target: these must be those of build.sh.
-RUSTFLAGS=-Cprofile-generate \
+CARGO_PROFILE_DIST_OPT_LEVEL=3 RUSTFLAGS=-Cprofile-generate \
     cargo build --profile dist --locked -p bravo-daemon -p bravo-client --bins --target "$host" --target-dir "$target/training"
 
 counts=$(mktemp -d)
