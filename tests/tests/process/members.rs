@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use bravo_storage::identity::noted_cluster;
 use bravo_tests::process::{Load, LoadOptions, Options, Procs, Recorder, judge};
 use http::Method;
 
@@ -125,6 +126,14 @@ async fn a_node_that_is_asked_to_stop_hands_over_and_ends_without_an_error() {
     }
     load.stop().await;
     judge(&mut procs, &recorder, 50).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn founders_that_were_ready_know_their_cluster_however_soon_they_are_killed() {
+    let mut procs = Procs::start(Options::default()).await.unwrap();
+    procs.kill_all().unwrap();
+    let numbers: Vec<_> = procs.nodes.iter().map(|node| noted_cluster(&node.data).unwrap()).collect();
+    assert!(numbers.iter().all(|number| number.is_some() && *number == numbers[0]), "{numbers:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

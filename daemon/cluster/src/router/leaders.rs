@@ -135,7 +135,7 @@ impl Cluster {
     pub async fn until_informed(&self, deadline: Instant) -> Result<(), Refusal> {
         let meta = &self.known_group(META_GROUP)?.replica;
         let give_up = (meta.began + LEADERLESS_MAX).max(Instant::now() + LEADERLESS_MIN).min(deadline);
-        while !meta.was_current() {
+        while !(meta.was_current() && self.has_number()) {
             if Instant::now() + RETRY_PAUSE >= give_up {
                 let detail =
                     "this node has not caught up with the cluster since it started: ask again, or ask another one";

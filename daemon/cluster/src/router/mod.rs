@@ -131,6 +131,11 @@ impl Cluster {
         })
     }
 
+    /// Whether this node has noted the number that tells its cluster from others of the same name.
+    pub fn has_number(&self) -> bool {
+        self.transport.knows_its_cluster()
+    }
+
     /// Whether the node is a member. Without current knowledge of the members every valid certificate is accepted.
     pub fn knows(&self, node: NodeId) -> bool {
         self.members.knows(node)

@@ -16,9 +16,11 @@ use crate::raft::group::Group;
 use crate::router::{Cluster, Repeat};
 use crate::transport::Transport;
 
-/// Waits for the number, or proposes one as leader. Then notes it in `folder`, and says it to peers.
+/// Waits for the number, or proposes one as leader. Then notes it in `folder`, and says it to peers. Only after
+/// that does the node serve: without the note it would follow the leaders of any cluster at its next start.
 pub(super) async fn learn(cluster: Arc<Cluster>, transport: Arc<Transport>, folder: PathBuf) {
     let Some(meta) = cluster.group(META_GROUP) else { return };
+    let mut applied = meta.replica.watch_applied();
     let number = loop {
         if let Some(number) = view::cluster_number(&*meta.replica.state.read()) {
             break number;
@@ -33,13 +35,14 @@ pub(super) async fn learn(cluster: Arc<Cluster>, transport: Arc<Transport>, fold
             // Only the first number counts, so it does not matter if others propose one too.
             let _ = cluster.propose(META_GROUP, &envelope, Repeat::Safe, Instant::now() + HELLO_TIMEOUT).await;
         }
-        tokio::time::sleep(PAUSE).await;
+        let _ = tokio::time::timeout(PAUSE, applied.changed()).await;
     };
-    transport.belongs_to(number);
+    transport.expects(number);
     match tokio::task::spawn_blocking(move || identity::note_cluster(&folder, number)).await {
         Ok(Ok(())) | Err(_) => {}
         Ok(Err(error)) => tracing::warn!(%error, "the cluster's number could not be noted"),
     }
+    transport.belongs_to(number);
 }
 
 /// The first number among the entries that are not applied yet. May read from disk.

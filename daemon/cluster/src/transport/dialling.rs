@@ -49,6 +49,10 @@ impl Dialling {
         self.cluster.store(cluster, Ordering::Relaxed);
     }
 
+    pub(super) fn knows_its_cluster(&self) -> bool {
+        self.cluster.load(Ordering::Relaxed) != 0
+    }
+
     /// The log has this number, which may not be committed.
     pub(super) fn expects(&self, cluster: u64) {
         self.expected.store(cluster, Ordering::Relaxed);

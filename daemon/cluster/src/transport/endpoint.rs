@@ -66,6 +66,11 @@ impl Transport {
         self.dialling.belongs_to(cluster);
     }
 
+    /// Whether it belongs to one yet.
+    pub(crate) fn knows_its_cluster(&self) -> bool {
+        self.dialling.knows_its_cluster()
+    }
+
     /// Until it belongs to one, this node names this number when it stands or leads. It refuses nobody for it.
     pub(crate) fn expects(&self, cluster: u64) {
         self.dialling.expects(cluster);

@@ -96,5 +96,8 @@ fn judge(app: &App, group: &Group) -> Option<Waiting> {
     if !knows_its_age || group.replica.applied() + BEHIND_MAX < committed {
         return because("it has not caught up");
     }
+    if group.replica.group == META_GROUP && !app.cluster.has_number() {
+        return because("this node has not yet noted which cluster it belongs to");
+    }
     None
 }
