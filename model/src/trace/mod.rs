@@ -125,7 +125,7 @@ pub struct Names {
 }
 
 /// A part of a job's life.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// It was taken in.
     Enqueue {

@@ -23,17 +23,16 @@ impl Wire {
         self.0.extend_from_slice(bytes);
     }
 
-    /// A message that is written in place.
+    /// A message that is written in place, as a field with a number below 16.
     #[inline(always)]
     pub(super) fn message(&mut self, field: u32, write: impl FnOnce(&mut Self)) {
-        self.key(field, SIZED);
         // Nearly every span's length takes two bytes.
-        let at = self.0.len();
-        self.0.extend_from_slice(&[0; 2]);
+        let at = self.0.len() + 1;
+        self.0.extend_from_slice(&[short_key(field), 0, 0]);
         write(self);
         let bytes = self.0.len() - at - 2;
         if varint_bytes(bytes as u64) == 2 {
-            self.0[at..at + 2].copy_from_slice(&[bytes as u8 | 0x80, (bytes >> 7) as u8]);
+            (self.0[at], self.0[at + 1]) = (bytes as u8 | 0x80, (bytes >> 7) as u8);
         } else {
             let mut length = Self::default();
             length.varint(bytes as u64);
@@ -58,15 +57,8 @@ impl Wire {
     }
 
     #[inline(always)]
-    pub(super) fn fixed_64(&mut self, field: u32, number: u64) {
-        self.key(field, FIXED_64);
-        self.0.extend_from_slice(&number.to_le_bytes());
-    }
-
-    #[inline(always)]
-    pub(super) fn fixed_32(&mut self, field: u32, number: u32) {
-        self.key(field, FIXED_32);
-        self.0.extend_from_slice(&number.to_le_bytes());
+    pub(super) fn fixed(&mut self, fields: &Fixed) {
+        self.0.extend_from_slice(&fields.bytes[..fields.len]);
     }
 
     /// An attribute of a span.
@@ -110,6 +102,53 @@ impl Wire {
             number >>= 7;
         }
         self.0.push(number as u8);
+    }
+}
+
+/// A few fields of known lengths. Their places are constants, and they are appended in one go.
+pub(super) struct Fixed {
+    bytes: [u8; 64],
+    len: usize,
+}
+
+impl Fixed {
+    #[inline(always)]
+    pub(super) fn new() -> Self {
+        Self { bytes: [0; 64], len: 0 }
+    }
+
+    #[inline(always)]
+    pub(super) fn bytes<const N: usize>(&mut self, field: u32, bytes: [u8; N]) {
+        self.key(field, SIZED);
+        self.put([N as u8]);
+        self.put(bytes);
+    }
+
+    #[inline(always)]
+    pub(super) fn number_64(&mut self, field: u32, number: u64) {
+        self.key(field, FIXED_64);
+        self.put(number.to_le_bytes());
+    }
+
+    #[inline(always)]
+    pub(super) fn number_32(&mut self, field: u32, number: u32) {
+        self.key(field, FIXED_32);
+        self.put(number.to_le_bytes());
+    }
+
+    #[inline(always)]
+    fn key(&mut self, field: u32, kind: u32) {
+        match field << 3 | kind {
+            key @ ..0x80 => self.put([key as u8]),
+            key => self.put([key as u8 | 0x80, (key >> 7) as u8]),
+        }
+    }
+
+    #[inline(always)]
+    fn put<const N: usize>(&mut self, bytes: [u8; N]) {
+        // Optimised for size, `copy_from_slice` would be a call.
+        self.bytes[self.len..].as_chunks_mut().0[0] = bytes;
+        self.len += N;
     }
 }
 
