@@ -3,7 +3,6 @@ import { defineConfig } from "@playwright/test";
 // Tests wait for states and never judge speed, so the limits only end what hangs.
 export default defineConfig({
     testDir: "test",
-    testIgnore: process.env.BRAVO_UPDATE_DOCS ? [] : "pictures.spec.ts",
     outputDir: "results",
     workers: 2,
     // A second try has new nodes and a new browser. What passes only then is reported as flaky.

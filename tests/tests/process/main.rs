@@ -11,6 +11,7 @@ mod cancels;
 mod certificates;
 mod clocks;
 mod closed_output;
+mod command_line;
 mod damage;
 mod damaged_state;
 mod demo;

@@ -9,6 +9,8 @@ use http::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
+use crate::command_line::bravo;
+
 /// When the jobs become ready that everybody knows of.
 const DELAY: Duration = Duration::from_secs(50);
 /// Agents where nothing is to be done, at most, and before the jobs come, at least.
@@ -165,13 +167,6 @@ const AHEAD: Duration = Duration::from_secs(20);
 fn bursts() -> Vec<u32> {
     let last = PERIOD * 165 - AHEAD.as_secs() as usize;
     (0..last).map(|tick| if tick % PERIOD < BURST { EACH_TICK } else { 0 }).collect()
-}
-
-/// Runs the command line against a node.
-async fn bravo(procs: &Procs, arguments: &[&str]) -> std::process::Output {
-    let mut command = tokio::process::Command::new(beside("bravo").unwrap());
-    command.args(["--server", &format!("http://{}", procs.nodes[2].public)]).args(arguments);
-    tokio::time::timeout(Duration::from_secs(60), command.kill_on_drop(true).output()).await.expect("in time").unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
