@@ -278,3 +278,14 @@ pub(crate) async fn post(path: &str, body: impl Into<Bytes>) -> Answer {
 pub(crate) async fn put(path: &str, body: impl Into<Bytes>) -> Answer {
     call_at(nodes()[2], Method::PUT, path, &[], body).await
 }
+
+/// Enqueues so many jobs, which their idempotency keys spread over the partitions.
+pub(crate) async fn enqueue_spread(queue: &str, jobs: usize) {
+    let enqueue = async |number| {
+        let (key, body) = (format!("{queue}-{number}"), format!(r#"{{"queue": "{queue}"}}"#));
+        let answer = call_at(nodes()[0], Method::POST, "/api/v1/jobs", &[("idempotency-key", &key)], body).await.ok();
+        answer["jobs"][0]["id"].as_str().unwrap().parse::<bravo_model::JobId>().unwrap().partition
+    };
+    let partitions = futures_util::future::join_all((0..jobs).map(enqueue)).await;
+    assert!(partitions.iter().any(|partition| *partition != partitions[0]));
+}

@@ -1,14 +1,15 @@
 //! Lease calls that wait for several queues, or whose callers leave and come again.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use bravo_model::{JobId, Name};
 use http::Method;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
-use crate::harness::{call_at, get, nodes, own_node, post};
+use crate::harness::{call_at, enqueue_spread, get, nodes, own_config, own_node, own_services, post};
 
 async fn lease(node: usize, queue: &str, headers: &[(&str, &str)], ask: &Value) -> Vec<Value> {
     let path = format!("/api/v1/queues/{queue}/lease");
@@ -72,4 +73,24 @@ async fn a_job_that_is_kept_for_a_repetition_is_not_given_back_when_the_first_ca
             assert_eq!((&now["state"], &now["attempt"]), (&json!("leased"), &job["attempt"]), "{round}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_call_that_may_wait_brings_what_any_partition_took_in_just_before() {
+    for round in 0..3 {
+        let queue = format!("just-before-{round}");
+        enqueue_spread(&queue, 12).await;
+        assert_eq!(lease(round % 3, &queue, &[], &json!({"max": 20, "wait_ms": 20_000})).await.len(), 12);
+    }
+}
+
+#[tokio::test]
+async fn partitions_that_are_known_to_have_nothing_are_not_asked_for_more() {
+    let began = Instant::now();
+    let (node, services) = own_services(&own_config()).await;
+    let enqueued = call_at(node, Method::POST, "/api/v1/jobs", &[], r#"{"queue": "one"}"#).await.ok();
+    let home = enqueued["jobs"][0]["id"].as_str().unwrap().parse::<JobId>().unwrap().partition;
+    let queue = Name::parse("queue", "one").unwrap();
+    assert!(!services.dispatch.may_have_more(&queue, home, began));
+    assert!(services.dispatch.may_have_more(&queue, home ^ 1, began));
 }

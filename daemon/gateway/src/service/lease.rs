@@ -1,7 +1,7 @@
 //! Lease: a look round the partitions, or a wait for the first job.
 //!
 //! A call that does not wait asks partitions in turn. A call that waits stands in the queue's line; what it gets first is
-//! topped up from the other partitions if there is room.
+//! topped up from the other partitions if there is room and they may have jobs.
 //! Acks may come with the call: a worker that does one job after the other needs no call for each of them.
 
 use std::iter::once;
@@ -145,6 +145,7 @@ async fn awaited_jobs(app: &Arc<App>, call: &Call, asks: &[Ask], until: Instant)
         return Ok(Undelivered::new(&app.dispatch));
     }
     if let Some(rest) = rest_of(lease, &leased)
+        && app.dispatch.may_have_more(&lease.queue, partition, call.began)
         && let Ok(more) = app.dispatch.lease_now(card, rest, Some(partition)).await
     {
         leased.merge(more);

@@ -2,16 +2,18 @@
 
 use std::cmp::Reverse;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use bravo_common::ids::partition_group;
 use bravo_model::command::Lease;
-use bravo_model::{Code, Name, Refusal};
+use bravo_model::{Code, Name, Refusal, view};
+use bravo_storage::state::StateStore;
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::card::Card;
-use super::priorities::{Ask, ByPriority};
+use super::priorities::{Ask, ByPriority, top};
 use super::rank::Rank;
 use super::shares::{self, Shares};
 use super::undelivered::Undelivered;
@@ -24,6 +26,17 @@ impl Dispatch {
     /// Whether jobs of several priorities lie in several partitions, so that who is asked first matters.
     pub fn has_priorities(&self, queue: &Name) -> bool {
         ByPriority::of(&self.cluster, queue).is_some()
+    }
+
+    /// Whether other partitions than this one are worth asking for a call that began then. They are not if this node's replicas
+    /// have all that was written before the call, and no jobs: so an idle worker gets its job without waiting for their leaders.
+    pub fn may_have_more(&self, queue: &Name, partition: u16, began: Instant) -> bool {
+        let open = view::open_by_priority::<StateStore>(queue);
+        let others = (0..self.cluster.partitions()).filter(|other| *other != partition);
+        others.map(partition_group).any(|id| {
+            Duration::from_millis(self.cluster.staleness_ms(id)) > began.elapsed()
+                || self.cluster.group(id).is_some_and(|group| top(&open(&group.replica.state.read())).is_some())
+        })
     }
 
     /// Leases from whatever partition has something now; from `skip` only for the sake of priorities. Runs apart from the

@@ -64,7 +64,7 @@ impl Dispatch {
         }
         let mut borrowing = None;
         if offer.limits == Limits::Elsewhere {
-            match self.borrow(group, &lease, offer.ready).await {
+            match Box::pin(self.borrow(group, &lease, offer.ready)).await {
                 Borrowed::Leases { lent, held_max, speaking } => {
                     (lease.max, lease.held_max, borrowing) = (lent, held_max, Some(speaking));
                 }
