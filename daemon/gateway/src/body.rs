@@ -67,9 +67,19 @@ impl Taken {
     /// Takes in a body whose type its handler looks at.
     pub(crate) async fn of_any_type(request: Request, app: &App) -> Result<Self, Refused> {
         let (parts, body) = request.into_parts();
-        let coding = coding(&parts.headers).map_err(Refused::coding)?;
-        let take = take(app, &parts.headers, coding, body);
-        let Some(call) = parts.extensions.get::<Call>() else { return Ok(take.await?) };
+        Self::read(app, parts.extensions.get(), &parts.headers, body).await
+    }
+
+    /// Takes in the JSON of a request that does not carry its call.
+    pub(crate) async fn json(request: Request, app: &App, call: &Call) -> Result<Self, Refused> {
+        let (parts, body) = request.into_parts();
+        check_type(&parts.headers)?;
+        Self::read(app, Some(call), &parts.headers, body).await
+    }
+
+    async fn read(app: &App, call: Option<&Call>, headers: &HeaderMap, body: Body) -> Result<Self, Refused> {
+        let take = std::pin::pin!(take(app, headers, coding(headers).map_err(Refused::coding)?, body));
+        let Some(call) = call else { return Ok(take.await?) };
         let late = |_| Refusal::new(Code::DeadlineExceeded, "the body did not come in time");
         let taken = tokio::time::timeout_at(call.deadline.into(), take).await.map_err(late)??;
         recheck::after_body(app, call)?;

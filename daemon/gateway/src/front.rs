@@ -10,7 +10,8 @@ use axum::body::Body;
 use axum::extract::MatchedPath;
 use axum::response::IntoResponse;
 use bravo_api::problem::{named, status_of};
-use bravo_common::telemetry::events::{RequestDone, RequestShed};
+use bravo_common::telemetry::events::{RequestDone, RequestShed, RequestTimes};
+use bravo_common::time::wall_clock;
 use bravo_model::audit::NewEntry;
 use bravo_model::trace::Context;
 use bravo_model::{Code, Refusal};
@@ -29,6 +30,7 @@ use super::call::Call;
 use super::paths;
 use super::problem::Refused;
 use super::rate::{Rates, Standings};
+use super::rest::frequent::Frequent;
 use super::rest::pack;
 use super::{linked, mcp, rest};
 
@@ -61,6 +63,7 @@ pub(crate) struct Front {
     rest: Router,
     grpc: Router,
     rates: Rates,
+    times: RequestTimes,
 }
 
 /// The pattern of the route that answered, for the metric's label.
@@ -83,7 +86,7 @@ impl Front {
     pub(crate) fn new(app: Arc<App>, grpc: Router) -> Self {
         let rest = rest::router(app.clone(), linked::routes().merge(mcp::routes()));
         let rates = Rates::new(&app.rate_limits);
-        Self { app, rest, grpc, rates }
+        Self { app, rest, grpc, rates, times: RequestTimes::default() }
     }
 
     /// Answers one request.
@@ -92,34 +95,44 @@ impl Front {
         let (method, version) = (request.method().clone(), request.version());
         let id = request_id(request.headers());
         let is_grpc = is_grpc(request.headers());
-        let uri = request.uri().path().to_owned();
-        let path = is_grpc.then_some(&uri);
+        let uri = request.uri().clone();
+        let path = uri.path();
         let accepts = if is_grpc { None } else { pack::accepts(request.headers()) };
-        let source = self.rates.client((request.extensions(), request.headers()));
-        let mut standings = Standings::default();
+        let (mut standings, mut endpoint) = (Standings::default(), None);
+        // The branches are boxed, since this future is copied several times for each request.
         let mut response = match self.admit(&mut request, &mut standings).await {
-            // Boxed, since this future is copied several times for each request, and would grow by that one.
-            Ok(_in_flight) if is_grpc => Box::pin(self.serve_grpc(request)).await,
-            Ok(_in_flight) => pack::packed(accepts, &method, route(self.rest.clone(), request).await).await,
+            Ok((call, in_flight)) if is_grpc => Box::pin(self.serve_grpc(carrying(request, call, &in_flight))).await,
+            Ok((call, in_flight)) => {
+                let response = match Frequent::of(&method, path) {
+                    Some(frequent) => {
+                        endpoint = Some(frequent.route());
+                        Box::pin(frequent.answer(&self.app, &call, in_flight.clone(), request)).await
+                    }
+                    None => Box::pin(route(self.rest.clone(), carrying(request, call, &in_flight))).await,
+                };
+                pack::packed(accepts, &method, response).await
+            }
             Err(refusal) => {
                 if refusal.code == Code::Unauthenticated {
+                    let source = self.rates.client((request.extensions(), request.headers()));
                     self.app.audit.write_later(NewEntry {
                         actor: source.map_or_else(String::new, |address| format!("address:{address}")),
                         action: "authenticate".into(),
-                        target: format!("{method} {uri}"),
+                        target: format!("{method} {path}"),
                         result: refusal.code.as_str().into(),
                     });
                 }
                 refused(refusal, is_grpc)
             }
         };
-        let endpoint = response.extensions_mut().remove::<Endpoint>();
-        let endpoint = match &path {
-            Some(path) => access::grpc(path).and_then(Access::grpc),
-            None => endpoint.as_ref().map(|endpoint| endpoint.0.as_str()),
+        let routed = response.extensions_mut().remove::<Endpoint>();
+        let endpoint = match is_grpc {
+            true => access::grpc(path).and_then(Access::grpc),
+            false => endpoint.or(routed.as_ref().map(|routed| routed.0.as_str())),
         };
         let request_id = id.to_str().unwrap_or_default();
-        RequestDone { method: &method, endpoint, status: response.status(), took: began.elapsed(), request_id }.emit();
+        RequestDone { method: &method, endpoint, status: response.status(), took: began.elapsed(), request_id }
+            .emit(&self.times);
         standings.tell(response.headers_mut());
         response.headers_mut().insert(REQUEST_ID, id);
         // A connection that is kept would be closed later, perhaps just when its next request is on the way.
@@ -154,8 +167,8 @@ impl Front {
         noted(&self.app, access, &call, &path, work, |refusal| refused(refusal, true)).await
     }
 
-    /// Refuses what must not get further; notes what the handlers need to know.
-    async fn admit(&self, request: &mut Request<Body>, standings: &mut Standings) -> Result<InFlight, Refusal> {
+    /// Refuses what must not get further; finds what the handlers need to know.
+    async fn admit(&self, request: &mut Request<Body>, standings: &mut Standings) -> Result<(Call, InFlight), Refusal> {
         let headers = request.headers();
         let lines: usize = headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum();
         let bytes = lines + request.uri().path_and_query().map_or(0, |path| path.as_str().len());
@@ -201,9 +214,7 @@ impl Front {
         }
         // A node of an earlier version takes the quotes for a part of the key, and who repeats a call may come to any.
         let call = if self.app.upgrade.build().folder >= UNQUOTED_KEYS { call.unquoted() } else { call };
-        request.extensions_mut().insert(call);
-        request.extensions_mut().insert(in_flight.clone());
-        Ok(in_flight)
+        Ok((call, in_flight))
     }
 
     fn enter(&self) -> Result<OwnedSemaphorePermit, Refusal> {
@@ -227,7 +238,14 @@ fn is_of_another_site<T>(request: &Request<T>) -> bool {
     }
 }
 
-/// Of a request that lacks what [`Front::admit`] notes.
+/// The request with what handlers behind a router take out of it.
+fn carrying(mut request: Request<Body>, call: Call, in_flight: &InFlight) -> Request<Body> {
+    request.extensions_mut().insert(call);
+    request.extensions_mut().insert(in_flight.clone());
+    request
+}
+
+/// Of a request that lacks what [`carrying`] adds.
 pub(crate) fn no_front() -> Refusal {
     Refusal::new(Code::Internal, "the request did not come through the front")
 }
@@ -260,7 +278,9 @@ fn request_id(headers: &HeaderMap) -> HeaderValue {
         let bytes = value.as_bytes();
         (1..=REQUEST_ID_BYTES_MAX).contains(&bytes.len()) && bytes.iter().all(|byte| byte.is_ascii_graphic())
     };
-    let made = || HeaderValue::from_str(Uuid::now_v7().hyphenated().encode_lower(&mut Uuid::encode_buffer()));
+    // `Uuid::now_v7` would make a system call for its random bytes.
+    let new = || uuid::Builder::from_unix_timestamp_millis(wall_clock(), &rand::random()).into_uuid();
+    let made = || HeaderValue::from_str(new().hyphenated().encode_lower(&mut Uuid::encode_buffer()));
     let given = headers.get(REQUEST_ID).filter(decent).cloned().or_else(|| trace_id(headers));
     given.map_or_else(made, Ok).unwrap_or(HeaderValue::from_static("none"))
 }

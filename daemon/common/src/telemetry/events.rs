@@ -35,11 +35,19 @@ mod tests {
         let text = recorded(|| {
             let method = Method::from_bytes(b"BREW").unwrap();
             let took = Duration::from_millis(20);
-            RequestDone { method: &method, endpoint: None, status: StatusCode::NOT_FOUND, took, request_id: "r" }
-                .emit();
+            let (times, missing) = (RequestTimes::default(), StatusCode::NOT_FOUND);
+            for (method, endpoint, status) in [
+                (&method, None, missing),
+                (&Method::GET, None, missing),
+                (&method, Some("/ready"), missing),
+                (&method, None, StatusCode::OK),
+                (&method, None, missing),
+            ] {
+                RequestDone { method, endpoint, status, took, request_id: "r" }.emit(&times);
+            }
         });
         let line =
-            r#"api_request_duration_seconds_bucket{method="other",endpoint="unmatched",status="404",le="0.025"} 1"#;
+            r#"api_request_duration_seconds_bucket{method="other",endpoint="unmatched",status="404",le="0.025"} 2"#;
         assert!(text.contains(line), "{text}");
         assert!(text.contains("# TYPE api_request_duration_seconds histogram"), "{text}");
     }

@@ -10,8 +10,7 @@ use bravo_api::convert::jobs as checked;
 use bravo_api::problem::{named, status_of};
 use bravo_api::proto::{self, enqueue_result::Outcome};
 use bravo_cluster::homes;
-use bravo_common::ids::partition_group;
-use bravo_model::{JobId, Refusal};
+use bravo_model::Refusal;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use tonic::{Status, Streaming};
@@ -71,8 +70,7 @@ pub(super) fn run(
 /// The node that had to be asked for a batch's partition, if it is another one.
 fn leader_elsewhere(app: &App, outcome: &Outcome) -> String {
     let Outcome::Enqueued(answer) = outcome else { return String::new() };
-    let first = answer.jobs.first().and_then(|job| job.id.parse::<JobId>().ok());
-    first.map(|job| app.cluster.led_at(partition_group(job.partition))).unwrap_or_default()
+    service::jobs::led_at(app, answer.jobs.first().map(|job| job.id.as_str()))
 }
 
 /// A prefix for the keys of the caller's next batches, if those of this one go elsewhere than they had better.

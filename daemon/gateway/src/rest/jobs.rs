@@ -26,7 +26,7 @@ use crate::service;
     operation_id = "enqueue",
     params(("Idempotency-Key" = Option<String>, Header)),
     request_body = EnqueueBody,
-    responses((status = 201, description = "Taken in, durably.", body = EnqueueAnswer)),
+    responses((status = 201, description = "Taken in, durably.", body = EnqueueAnswer, headers(("X-Leader" = String, description = "Host and port of the node that leads the first job's partition, if that is another one. Calls cost less there.")))),
 )]
 pub(super) async fn enqueue(State(app): State<Arc<App>>, call: Call, body: Taken) -> Answered {
     let mut asked = json::parse::<EnqueueBody>(&body.bytes)?;
@@ -36,7 +36,8 @@ pub(super) async fn enqueue(State(app): State<Arc<App>>, call: Call, body: Taken
     let jobs = asked.into_model()?;
     let digest = || body.digest();
     let response = service::enqueue::enqueue(&app, &call, jobs, digest).await?;
-    problem::json(StatusCode::CREATED, &EnqueueAnswer::from(response))
+    let leader = service::jobs::led_at(&app, response.jobs.first().map(|job| job.id.as_str()));
+    Ok(super::with_leader(leader, problem::json(StatusCode::CREATED, &EnqueueAnswer::from(response))?))
 }
 
 /// Read a job, at once or when it is over.

@@ -27,7 +27,7 @@ use crate::service;
         ("Idempotency-Key" = Option<String>, Header),
     ),
     request_body = LeaseBody,
-    responses((status = 200, description = "What the worker now holds; empty if nothing came in time.", body = LeasedAnswer)),
+    responses((status = 200, description = "What the worker now holds; empty if nothing came in time.", body = LeasedAnswer, headers(("X-Leader" = String, description = "Host and port of the node that leads the first job's partition, if that is another one. Calls cost less there.")))),
 )]
 pub(super) async fn lease(
     State(app): State<Arc<App>>,
@@ -42,7 +42,9 @@ pub(super) async fn lease(
     let digest = call.key.as_ref().map_or([0; 16], |_| body.digest());
     drop(body);
     in_flight.leave();
-    problem::ok(&LeasedAnswer::new(acked, service::lease::lease(&app, &call, wanted, digest).await?))
+    let response = service::lease::lease(&app, &call, wanted, digest).await?;
+    let leader = service::jobs::led_at(&app, response.jobs.first().map(|job| job.id.as_str()));
+    Ok(super::with_leader(leader, problem::ok(&LeasedAnswer::new(acked, response))?))
 }
 
 /// End leases with success; each item stands for itself.

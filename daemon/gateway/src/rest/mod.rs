@@ -10,6 +10,8 @@ mod coding;
 mod conditions;
 mod events;
 mod extract;
+pub(super) mod frequent;
+mod guard;
 mod jobs;
 mod keys;
 mod leases;
@@ -39,33 +41,19 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::{Body, HttpBody};
-use axum::extract::{FromRequest, MatchedPath, Request, State};
+use axum::extract::{FromRequest, Request, State};
 use axum::middleware::{Next, from_fn_with_state};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::{delete, get, post, put};
 use bravo_api::json;
 use bravo_model::{Code, Refusal};
-use http::{Method, Uri};
+use http::{HeaderName, HeaderValue, Uri};
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::app::App;
-use super::auth::{access, noted};
 use super::body::Taken;
-use super::call::Call;
-use super::front::{Endpoint, no_front};
 use super::paths;
 use super::problem::Refused;
-
-/// Routes that do not end when their caller's time is over: they see to that themselves, or carry what may take long.
-const UNTIMED: [&str; 7] = [
-    paths::QUEUE_LEASE,
-    paths::ARTIFACT,
-    paths::BACKUP,
-    paths::RESTORE,
-    paths::LINKED_ANSWER,
-    paths::LINKED_STREAM,
-    paths::MCP,
-];
 
 /// All routes, with those of others that speak plain HTTP: they are guarded alike.
 pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
@@ -164,47 +152,13 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::RESTORE, post(backup::restore))
         .merge(others)
         .fallback(not_found)
-        .method_not_allowed_fallback(method_not_allowed)
-        .layer(from_fn_with_state(app.clone(), guard))
+        .method_not_allowed_fallback(guard::method_not_allowed)
+        .layer(from_fn_with_state(app.clone(), guard::layer))
         .with_state(app)
 }
 
 async fn not_found(uri: Uri) -> Refused {
     Refused::from(Refusal::new(Code::NotFound, format!("there is nothing at {}", uri.path())))
-}
-
-async fn method_not_allowed(method: Method, uri: Uri) -> Refused {
-    Refused::from(Refusal::new(Code::MethodNotAllowed, format!("{} cannot be asked with {method}", uri.path())))
-}
-
-/// Lets through whom the call is allowed, ends it when its caller stops waiting, and tells the front which route answered.
-/// One layer does all three, since each costs a request several allocations.
-async fn guard(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
-    let Some(path) = request.extensions().get::<MatchedPath>().cloned() else { return next.run(request).await };
-    let (method, uri) = (request.method().clone(), request.uri().clone());
-    let call = request.extensions().get::<Call>().cloned();
-    let mut response = match (access::rest(&method, path.as_str()), call) {
-        (None, _) => method_not_allowed(method, uri).await.into_response(),
-        (Some(_), None) => Refused::from(no_front()).into_response(),
-        (Some(access), Some(call)) => {
-            let allowed = app.check(access, &call.caller);
-            let refused = |refusal| Refused::from(refusal).into_response();
-            let until = (!UNTIMED.contains(&path.as_str())).then_some(call.deadline);
-            let work = async move {
-                match (allowed, until) {
-                    (Ok(()), Some(until)) => {
-                        let answer = tokio::time::timeout_at(until.into(), next.run(request)).await;
-                        answer.unwrap_or_else(|_| refused(too_late()))
-                    }
-                    (Ok(()), None) => next.run(request).await,
-                    (Err(refusal), _) => refused(refusal),
-                }
-            };
-            noted(&app, access, &call, uri.path(), work, refused).await
-        }
-    };
-    response.extensions_mut().insert(Endpoint(path));
-    response
 }
 
 /// Refuses what a call says that has nothing to say: its caller means something that will not happen.
@@ -244,7 +198,12 @@ fn unknown(field: &str) -> Refusal {
     Refusal::new(Code::InvalidArgument, format!("{field}: unknown field, this call takes none"))
 }
 
-fn too_late() -> Refusal {
-    let detail = "the time that the call may take is over; the outcome is unknown: repeat with the same key";
-    Refusal::retry_after(Code::DeadlineExceeded, detail, 100)
+/// Tells the caller at which node its call would have taken one hop less.
+fn with_leader(leader: String, mut response: Response) -> Response {
+    if !leader.is_empty()
+        && let Ok(leader) = HeaderValue::try_from(leader)
+    {
+        response.headers_mut().insert(HeaderName::from_static("x-leader"), leader);
+    }
+    response
 }

@@ -162,3 +162,9 @@ pub(super) fn group(app: &App, id: JobId) -> Result<GroupId, Refusal> {
 pub(super) fn no_job(id: JobId) -> Refusal {
     Refusal::new(Code::NotFound, format!("there is no job {id}"))
 }
+
+/// Where programs reach the node that leads a job's partition; empty if this one does, or if there is no job.
+pub(crate) fn led_at(app: &App, id: Option<&str>) -> String {
+    let job = id.and_then(|id| id.parse::<JobId>().ok());
+    job.map(|job| app.cluster.led_at(partition_group(job.partition))).unwrap_or_default()
+}

@@ -1,5 +1,6 @@
 //! REST, as the contract tells it.
 
+mod leaders;
 mod queues;
 mod repeats;
 
@@ -8,7 +9,7 @@ use std::time::{Duration, Instant};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use crate::harness::{call_at, get, lone_node, nodes, post, put};
+use crate::harness::{call_at, enqueue_spread, get, lone_node, nodes, post, put};
 
 #[tokio::test]
 async fn a_job_goes_in_out_and_is_acknowledged_once() {
@@ -126,8 +127,7 @@ async fn a_lease_waits_for_the_first_job_and_no_longer_than_it_may() {
 
 #[tokio::test]
 async fn jobs_of_all_partitions_come_in_one_lease_even_without_a_wait() {
-    let jobs: Vec<_> = (0..30).map(|n| json!({"queue": "wide", "order_key": format!("k{n}")})).collect();
-    post("/api/v1/jobs", json!({"jobs": jobs}).to_string()).await.ok();
+    enqueue_spread("wide", 30).await;
     let leased = post("/api/v1/queues/wide/lease", r#"{"max":20}"#).await.ok();
     assert_eq!(leased["jobs"].as_array().unwrap().len(), 20);
     let leased = post("/api/v1/queues/wide/lease", r#"{"max":20,"wait_ms":5000}"#).await.ok();
@@ -150,8 +150,7 @@ async fn a_leased_job_is_cancelled_by_its_worker() {
 
 #[tokio::test]
 async fn a_list_goes_over_all_partitions_page_by_page() {
-    let jobs: Vec<_> = (0..25).map(|n| json!({"queue": "pages", "order_key": format!("k{n}")})).collect();
-    post("/api/v1/jobs", json!({"jobs": jobs}).to_string()).await.ok();
+    enqueue_spread("pages", 25).await;
     let (mut seen, mut cursor) = (std::collections::BTreeSet::new(), String::new());
     for _ in 0..10 {
         let path = format!("/api/v1/jobs?queue=pages&limit=10&consistency=linearizable&cursor={cursor}");

@@ -1,11 +1,13 @@
 //! What callers meet: requests, limits, certificates and the audit log.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bravo_api::Timestamp;
 use bravo_model::Time;
 use http::{Method, StatusCode};
-use metrics::{counter, gauge, histogram};
+use metrics::{Histogram, counter, gauge, histogram};
+use parking_lot::RwLock;
 use tracing::{debug, error, info, trace, warn};
 
 use crate::telemetry::metric;
@@ -25,15 +27,32 @@ pub struct RequestDone<'a> {
     pub request_id: &'a str,
 }
 
+/// The histograms of requests that were used so far, by endpoint. Finding one by its labels takes several allocations.
+#[derive(Default)]
+pub struct RequestTimes(RwLock<BTreeMap<String, BTreeMap<Outcome, Histogram>>>);
+
+/// A status and a method.
+type Outcome = (u16, &'static str);
+
+impl RequestTimes {
+    fn record(&self, endpoint: &str, outcome @ (status, method): Outcome, took: Duration) {
+        if let Some(known) = self.0.read().get(endpoint).and_then(|all| all.get(&outcome)) {
+            return known.record(took);
+        }
+        let (route, code) = (endpoint.to_owned(), status.to_string());
+        let new = histogram!(metric::REQUEST_SECONDS, "method" => method, "endpoint" => route, "status" => code);
+        new.record(took);
+        self.0.write().entry(endpoint.to_owned()).or_default().insert(outcome, new);
+    }
+}
+
 impl RequestDone<'_> {
     /// Counts it; a failure of the server is worth a line, the rest is for `debug`.
-    pub fn emit(&self) {
+    pub fn emit(&self, times: &RequestTimes) {
         let method = method_label(self.method);
         let endpoint = self.endpoint.unwrap_or("unmatched");
         let status = self.status.as_u16();
-        let (route, code) = (endpoint.to_owned(), self.status.as_str().to_owned());
-        histogram!(metric::REQUEST_SECONDS, "method" => method, "endpoint" => route, "status" => code)
-            .record(self.took.as_secs_f64());
+        times.record(endpoint, (status, method), self.took);
         let (request_id, took_ms) = (self.request_id, self.took.as_millis() as u64);
         if self.status == StatusCode::INTERNAL_SERVER_ERROR {
             error!(method, endpoint, status, took_ms, request_id, "request failed");

@@ -63,7 +63,7 @@ impl<'a> Keyed<'a> {
             Ok(permit) => Ok(permit),
             // It gets the first answer, however much there is to do: those jobs are accepted.
             Err(_) if self.is_known().await? => Ok(Permit::default()),
-            Err(refusal) => repeated::permit_the_others(self.app, self.call, jobs, refusal).await,
+            Err(refusal) => Box::pin(repeated::permit_the_others(self.app, self.call, jobs, refusal)).await,
         }
     }
 
@@ -76,7 +76,8 @@ impl<'a> Keyed<'a> {
         }
         // Meta is raised last, and a new node's replicas of the partitions may still be empty.
         let may_plan = self.app.cluster.group(META_GROUP).is_some_and(|meta| meta.replica.rules() >= rules::PLACEMENT);
-        self.in_several(&jobs, &usual, placed.or_else(|| may_plan.then(|| usual.clone()))).await
+        // Rare ways are boxed, or the future of every call would have their size.
+        Box::pin(self.in_several(&jobs, &usual, placed.or_else(|| may_plan.then(|| usual.clone())))).await
     }
 
     /// The partition of each job where there are no placement rules.
@@ -106,7 +107,7 @@ impl<'a> Keyed<'a> {
             // The same call came under other rules before. Should that be taken back, this one stays at the home.
             (Reply::Placed(_), Command::Enqueue(jobs)) => {
                 let here = vec![self.home; jobs.len()];
-                self.in_several(jobs, &here, Some(here.clone())).await
+                Box::pin(self.in_several(jobs, &here, Some(here.clone()))).await
             }
             (other, _) => Err(wrong_reply(&other)),
         }

@@ -55,7 +55,7 @@ pub(crate) async fn enqueue(
         None => {
             let permit = match Permit::get(app, &jobs) {
                 Ok(permit) => permit,
-                Err(refusal) => repeated::permit_the_others(app, call, &jobs, refusal).await?,
+                Err(refusal) => Box::pin(repeated::permit_the_others(app, call, &jobs, refusal)).await?,
             };
             permit.tell(&mut jobs);
             let began = Instant::now();
