@@ -20,6 +20,7 @@ LOADS = {
     "single": "--batch 1",
     "few": "--batch 1 --producers 4 --workers 4 --connections 1",
     "rest": "--batch 1 --transport rest",
+    "following": "--batch 1 --transport rest --follow-leader",
     "rate": "--mode mixed --rate 1000 --workers 8",
 }
 FIGURES = ("jobs/s", "CPU-s per 100,000", "most memory of a node, MiB")

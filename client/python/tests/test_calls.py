@@ -64,7 +64,7 @@ async def test_a_call_goes_on_at_the_next_node_under_the_same_key() -> None:
         with node() as lost:
             pass
         app = App([lost.url, first.url, second.url, third.url])
-        app._client()._at = 0
+        app._client()._nodes.at = 0
         await app.task(mail).start("ann")
         await app.close()
     keys = [asked.headers[0]["idempotency-key"] for asked in (first, second, third)]

@@ -74,7 +74,7 @@ async def test_callers_and_workers_go_on_when_a_node_ends(tmp_path: Path) -> Non
             assert await steady.run(0) == 0
             runs = await steady.start_many([[i] for i in range(100)])
             # The one that this program calls.
-            lost = app._servers[app._client()._at]
+            lost = app._servers[app._client()._nodes.at]
             nodes[lost].kill()
             runs += await steady.start_many([[i] for i in range(100, 200)])
             assert [await run.result() for run in runs] == list(range(200))

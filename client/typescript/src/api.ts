@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { BravoError } from "./errors.js";
 import { running } from "./execution/context.js";
+import { Nodes } from "./nodes.js";
 import { Turns } from "./turns.js";
 
 /** How long a call is repeated before its error is the caller's. */
@@ -16,6 +17,8 @@ const CALLS_MAX = 32;
 const PAUSE_MS = { first: 50, longest: 2_000 };
 /** Calls that do nothing twice though they come twice. A key would cost the cluster another write. */
 const REPEATABLE = new Set(["ack", "extend", "journal", "nack", "park"].map((what) => `/api/v1/jobs/${what}`));
+/** Calls whose answers name the leader, if that is another node. */
+const LED = /^\/api\/v1\/(jobs|queues\/.+\/lease)$/;
 
 /** Where the cluster is, and who calls. A plain object, since it also goes to the thread of the heartbeat. */
 export interface Access {
@@ -43,14 +46,13 @@ type Reader<T> = (content: Buffer, headers: Headers) => T;
 
 /** The cluster, as seen through any of its nodes. */
 export class Api {
-    /** Where the next call goes. The first one is left to chance, so that all nodes have their part. */
-    #node: number;
+    readonly #nodes: Nodes;
     readonly #turns = new Turns(CALLS_MAX);
     readonly #name = randomUUID();
     #keys = 0;
 
     constructor(readonly access: Access) {
-        this.#node = Math.floor(Math.random() * access.servers.length);
+        this.#nodes = new Nodes(access.servers);
     }
 
     async get<T>(path: string, options: CallOptions = {}): Promise<T> {
@@ -69,7 +71,7 @@ export class Api {
 
     /** An answer that goes on. Whoever reads it repeats the call when it breaks off. */
     async open(path: string, headers: Record<string, string>, signal: AbortSignal): Promise<Response> {
-        const server = this.access.servers[this.#node] ?? "";
+        const server = this.#nodes.server;
         if (this.access.key !== undefined) headers["x-api-key"] = this.access.key;
         const answer = await fetch(server + path, { headers, signal, redirect: "error" });
         if (!answer.ok) throw refusal(answer.status, await answer.text());
@@ -86,12 +88,12 @@ export class Api {
 
     /** A link as a whole URL: a path is one of the node that answered last. */
     url(link: string): string {
-        return link.startsWith("/") ? `${this.access.servers[this.#node] ?? ""}${link}` : link;
+        return link.startsWith("/") ? `${this.#nodes.server}${link}` : link;
     }
 
     /** Has the next call go to another node. */
     moveOn(): void {
-        this.#node = (this.#node + 1) % this.access.servers.length;
+        this.#nodes.moveOn();
     }
 
     /** Sends a body, as a value or as JSON. A repetition changes nothing twice. */
@@ -110,7 +112,7 @@ export class Api {
     ): Promise<T> {
         const until = Date.now() + (options.patienceMs ?? PATIENCE_MS);
         for (let pauseMs = PAUSE_MS.first; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS.longest)) {
-            const node = this.#node;
+            const server = this.#nodes.server;
             try {
                 const once = (): Promise<T> => this.#once(method, path, body, options, read);
                 // A call that waits for something to come holds up no others.
@@ -118,7 +120,7 @@ export class Api {
             } catch (error) {
                 if (!(error instanceof BravoError) || !mayRepeat(error.code)) throw error;
                 // Calls that fail together move on by one node only.
-                if (node === this.#node) this.moveOn();
+                if (server === this.#nodes.server) this.moveOn();
                 // Half of the pause is left to chance, so that not all callers come back at once.
                 const restMs = Math.max(error.retryAfterMs ?? 0, pauseMs * (0.5 + Math.random() / 2));
                 if (Date.now() + restMs > until) throw error;
@@ -147,7 +149,7 @@ export class Api {
         if (options.idempotencyKey !== undefined) headers["idempotency-key"] = options.idempotencyKey;
         if (options.timeoutMs !== undefined) headers["x-timeout-ms"] = String(options.timeoutMs);
         const limitMs = (options.answerMs ?? ANSWER_MS) + (options.waitMs ?? 0);
-        const server = this.access.servers[this.#node] ?? "";
+        const server = this.#nodes.server;
         // A signal of `AbortSignal.any` would stay with the caller's for as long as that lives.
         const ended = new AbortController();
         const timer = setTimeout(() => {
@@ -165,6 +167,7 @@ export class Api {
             const answer = await running.run(undefined, call);
             const content = Buffer.from(await answer.arrayBuffer());
             if (!answer.ok) throw refusal(answer.status, content.toString());
+            if (method === "POST" && LED.test(path)) this.#nodes.note(answer.headers.get("x-leader") ?? "");
             return read(content, answer.headers);
         } catch (error) {
             if (error instanceof BravoError) throw error;

@@ -22,6 +22,7 @@ from ._cluster import CALL_S, Event
 from ._direct import Direct
 from ._errors import BravoError
 from ._events import ALIVE, Sent, sent
+from ._nodes import Nodes
 
 # Refusals that the same call may not meet again, later or at another node.
 PASSING = frozenset({"rate_limited", "queue_full", "shed", "no_leader", "deadline_exceeded", "internal", "unreachable"})
@@ -33,6 +34,8 @@ OUTAGE = _OF_THE_NODE - {"internal"}
 _OF_A_PROXY = {408: "unreachable", 429: "rate_limited"}
 # Calls that do nothing twice though they come twice. A key would cost the cluster another write.
 _REPEATABLE = frozenset(f"/api/v1/jobs/{what}" for what in ("ack", "extend", "journal", "nack", "park"))
+# Calls whose answers name the leader, if that is another node.
+_LED = ("/api/v1/jobs", "/lease")
 _TRY_S = 10.0
 # Of a body, with the slowest line that is waited for.
 _BYTES_S = 100_000
@@ -114,8 +117,7 @@ class Client:
 
     def __init__(self, servers: Sequence[str], api_key: str | None) -> None:
         self._servers = servers
-        # Programs spread over the nodes.
-        self._at = random.randrange(len(servers))
+        self._nodes = Nodes(servers)
         self._turns = asyncio.Semaphore(_CALLS_MAX)
         # Jobs whose idempotency keys have the same beginning are written together, and so is what becomes of them.
         self._keys = map(f"{uuid.uuid4().hex}/{{}}".format, itertools.count())
@@ -129,7 +131,7 @@ class Client:
 
     def url(self, link: str) -> str:
         """A link as a whole URL: a path is one of the node that answered last."""
-        return self._servers[self._at] + link if link.startswith("/") else link
+        return self._servers[self._nodes.at] + link if link.startswith("/") else link
 
     async def _session(self) -> _Connections:
         if self._open is None:
@@ -170,15 +172,16 @@ class Client:
             headers["content-type"] = "application/json"
         pause = 0.05
         while True:
-            at = self._at
+            at = self._nodes.at
             try:
                 left = max(min(end - time.monotonic(), _TRY_S + wait_s), 0.01)
                 return await self._try(method, self._servers[at], path, body, headers, left, read)
             except BravoError as error:
                 if error.code not in PASSING:
                     raise
-                if error.code in _OF_THE_NODE and self._at == at:
-                    self._at = (at + 1) % len(self._servers)
+                # Each node has its own share of a rate, which programs that gather at a leader would use up.
+                if error.code in _OF_THE_NODE or (error.code == "rate_limited" and self._nodes.is_following):
+                    self._nodes.leave(at)
                 longer = pause if error.retry_after_ms is None else max(error.retry_after_ms / 1000, 0.01)
                 if time.monotonic() + longer >= end:
                     raise
@@ -189,7 +192,7 @@ class Client:
         """What a stream of events brings, until its `end`. It goes on at the next node where one breaks off."""
         last, pause, end = "", 0.05, math.inf
         while True:
-            at = self._at
+            at = self._nodes.at
             try:
                 async for event in self._stream(self._servers[at] + path, last):
                     last, pause, end = event.id, 0.05, math.inf
@@ -202,8 +205,7 @@ class Client:
                 end = min(end, time.monotonic() + CALL_S)
                 if error.code not in PASSING or time.monotonic() + pause >= end:
                     raise
-                if self._at == at:
-                    self._at = (at + 1) % len(self._servers)
+                self._nodes.leave(at)
             await asyncio.sleep(pause)
             pause = min(pause * random.uniform(1.5, 2.5), 2)
 
@@ -257,6 +259,8 @@ class Client:
         async with http.request(
             method, url, data=data, headers=headers, timeout=timeout, allow_redirects=False
         ) as answer:
+            if method == "POST" and url.endswith(_LED):
+                self._nodes.note(answer.headers.get("x-leader", ""))
             return answer.status, await answer.read()
 
 

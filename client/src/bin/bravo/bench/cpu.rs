@@ -28,7 +28,7 @@ impl Daemons {
             }
             Self::Metrics(urls) => {
                 for url in urls {
-                    let (_, body) = http.call(Method::GET, &format!("{url}/metrics"), Bytes::new()).await?;
+                    let body = http.call(Method::GET, &format!("{url}/metrics"), Bytes::new()).await?.into_body();
                     let text = String::from_utf8_lossy(&body);
                     seconds += gauge(&text).ok_or_else(|| format!("{url}/metrics does not tell {GAUGE}"))?;
                 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
-use http::{Method, Request, StatusCode};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -31,8 +31,8 @@ impl Http {
         Ok(Self { client, auth, timeout })
     }
 
-    /// One call: the status and the body. An error says why there was no answer.
-    pub(crate) async fn call(&self, method: Method, url: &str, body: Bytes) -> Result<(StatusCode, Bytes), String> {
+    /// One call: its whole answer. An error says why there was no answer.
+    pub(crate) async fn call(&self, method: Method, url: &str, body: Bytes) -> Result<Response<Bytes>, String> {
         let mut request = Request::builder().method(method).uri(url);
         if !body.is_empty() {
             request = request.header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -43,16 +43,17 @@ impl Http {
         let request = request.body(Full::new(body)).map_err(|error| format!("{url}: {error}"))?;
         let answer = async {
             let response = self.client.request(request).await.map_err(|error| format!("{url}: {error}"))?;
-            let status = response.status();
-            let body = response.into_body().collect().await.map_err(|error| format!("{url}: {error}"))?;
-            Ok((status, body.to_bytes()))
+            let (head, body) = response.into_parts();
+            let body = body.collect().await.map_err(|error| format!("{url}: {error}"))?;
+            Ok(Response::from_parts(head, body.to_bytes()))
         };
         tokio::time::timeout(self.timeout, answer).await.map_err(|_| format!("{url}: no answer in time"))?
     }
 
     /// Reads JSON; any other status than 200 is an error.
     pub(crate) async fn json(&self, url: &str) -> Result<Value, String> {
-        let (status, body) = self.call(Method::GET, url, Bytes::new()).await?;
+        let answer = self.call(Method::GET, url, Bytes::new()).await?;
+        let (status, body) = (answer.status(), answer.into_body());
         if status != StatusCode::OK {
             return Err(format!("{url}: {status}: {}", String::from_utf8_lossy(&body)));
         }

@@ -80,6 +80,9 @@ pub(crate) struct Args {
     /// How the cluster is talked to
     #[arg(long, value_enum, default_value_t = Transport::Grpc)]
     transport: Transport,
+    /// Over REST, move to the server that answers name in X-Leader, as the libraries do
+    #[arg(long)]
+    follow_leader: bool,
     /// How long it is measured
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
@@ -126,6 +129,8 @@ impl Args {
 pub(super) struct Plan {
     pub(super) mode: Mode,
     pub(super) transport: Transport,
+    /// The servers that callers over REST may move to.
+    pub(super) followed: Vec<String>,
     /// Calls a second.
     pub(super) calls_per_second: Option<f64>,
     pub(super) payload: usize,
@@ -176,6 +181,7 @@ impl Plan {
         Ok(Self {
             mode: args.mode,
             transport,
+            followed: if args.follow_leader { urls() } else { Vec::new() },
             calls_per_second: args.rate.map(|rate| rate / f64::from(args.batch)),
             payload: args.payload as usize,
             batch: args.batch as usize,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::Method;
+use http::{HeaderMap, Method};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tokio::task::JoinSet;
@@ -88,7 +88,8 @@ impl Ask {
         while (ids.len() as u64) < plan.preload {
             let batch = PRELOAD_BATCH.min(plan.preload - ids.len() as u64);
             let body = body(&plan.queue, &payload, "", batch as usize);
-            let (status, answer) = http.call(Method::POST, &url, body).await?;
+            let answer = http.call(Method::POST, &url, body).await?;
+            let (status, answer) = (answer.status(), answer.into_body());
             if !status.is_success() {
                 return Err(format!("{url}: {status}: {}", String::from_utf8_lossy(&answer)));
             }
@@ -164,9 +165,9 @@ impl Caller {
         Self { plan: plan.clone(), http: http.clone(), url, record: record.clone() }
     }
 
-    async fn produce(self, ask: Ask, number: usize) {
-        let full = || self.plan.works() && self.record.open() >= self.plan.open_max;
+    async fn produce(mut self, ask: Ask, number: usize) {
         for k in (number..).step_by(self.plan.producers) {
+            let full = || self.plan.works() && self.record.open() >= self.plan.open_max;
             let Some(due_us) = self.record.starter().next(full).await else { return };
             let (method, url, body) = ask.call(&self.plan, &self.url, &self.record, due_us, k);
             if self.call(method, &url, body).await.is_some() {
@@ -176,13 +177,13 @@ impl Caller {
     }
 
     /// Leases, each time with the acks of what it had before; how many acks were accepted.
-    async fn work(self, number: usize, stop: CancellationToken) -> u64 {
-        let lease = format!("{}/api/v1/queues/{}/lease", self.url, self.plan.queue);
+    async fn work(mut self, number: usize, stop: CancellationToken) -> u64 {
         // Earlier versions refuse the field.
         let min = if self.plan.lease_min > 1 { format!(",\"min\":{}", self.plan.lease_min) } else { String::new() };
         let ask = format!("\"worker_id\":\"bench-{number}\",\"max\":{},\"wait_ms\":{WAIT_MS}{min}", self.plan.batch);
         let (mut accepted, mut held) = (0, acks(&[]));
         while !stop.is_cancelled() {
+            let lease = format!("{}/api/v1/queues/{}/lease", self.url, self.plan.queue);
             // An ack whose answer was lost is sent again.
             let Some(answer) = self.post(&lease, format!("{{{ask},{held}}}").into()).await else { continue };
             let Some(leased) = self.leased(&answer) else { continue };
@@ -218,23 +219,34 @@ impl Caller {
         done
     }
 
-    async fn post(&self, url: &str, body: Bytes) -> Option<Bytes> {
+    async fn post(&mut self, url: &str, body: Bytes) -> Option<Bytes> {
         self.call(Method::POST, url, body).await
     }
 
     /// A call's answer; none if it was refused or broke, which is counted.
-    async fn call(&self, method: Method, url: &str, body: Bytes) -> Option<Bytes> {
+    async fn call(&mut self, method: Method, url: &str, body: Bytes) -> Option<Bytes> {
         match self.http.call(method, url, body).await {
-            Ok((status, body)) if status.is_success() => return Some(body),
-            Ok((status, body)) => match serde_json::from_slice::<Problem<'_>>(&body) {
+            Ok(answer) if answer.status().is_success() => {
+                if let Some(leader) = leader(&self.plan.followed, answer.headers()) {
+                    self.url.clone_from(leader);
+                }
+                return Some(answer.into_body());
+            }
+            Ok(answer) => match serde_json::from_slice::<Problem<'_>>(answer.body()) {
                 Ok(problem) => self.record.failed(problem.code),
-                Err(_) => self.record.failed(status.as_str()),
+                Err(_) => self.record.failed(answer.status().as_str()),
             },
             Err(_) => self.record.failed("broken"),
         }
         tokio::time::sleep(AFTER_ERROR).await;
         None
     }
+}
+
+/// The one of these servers that an answer names as its leader.
+fn leader<'a>(urls: &'a [String], headers: &HeaderMap) -> Option<&'a String> {
+    let named = headers.get("x-leader")?;
+    urls.iter().find(|url| url.strip_prefix("http://").is_some_and(|address| named == address))
 }
 
 /// The body of an enqueue call. Queue names and payloads need no escapes.
@@ -279,6 +291,15 @@ mod tests {
         let made: serde_json::Value = serde_json::from_slice(&workflow(1_007)).unwrap();
         assert_eq!((&made["name"], &made["project_id"]), (&"bench 1007".into(), &"bench-7".into()));
         assert_eq!(made["requirements"]["features"][2], "database");
+    }
+
+    #[test]
+    fn a_leader_is_followed_only_among_the_servers() {
+        let urls = ["http://a:77".to_owned(), "http://a:7".to_owned()];
+        let named = |address: &str| HeaderMap::from_iter([("x-leader".parse().unwrap(), address.parse().unwrap())]);
+        assert_eq!(leader(&urls, &named("a:7")), Some(&urls[1]));
+        assert_eq!(leader(&urls, &named("b:7")), None);
+        assert_eq!(leader(&urls, &HeaderMap::new()), None);
     }
 
     #[test]

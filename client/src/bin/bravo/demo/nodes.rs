@@ -129,7 +129,7 @@ impl Nodes {
 /// Whether a node says that it can serve.
 pub(super) async fn is_ready(http: &Http, url: &str) -> bool {
     let answer = http.call(Method::GET, &format!("{url}/ready"), Bytes::new()).await;
-    answer.is_ok_and(|(status, _)| status == StatusCode::OK)
+    answer.is_ok_and(|answer| answer.status() == StatusCode::OK)
 }
 
 fn configuration(id: u64, public: u16, peer: u16, members: &[(u64, u16, u16)]) -> String {

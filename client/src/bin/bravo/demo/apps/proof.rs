@@ -96,7 +96,8 @@ impl Proof {
     async fn bundle(&mut self, http: &Http, url: &str, built: &Built) -> Result<(), String> {
         let path = built.url.split_once("/api/").map_or("", |(_, path)| path);
         let at = format!("{url}/api/{path}");
-        let (status, bytes) = http.call(Method::GET, &at, Bytes::new()).await?;
+        let answer = http.call(Method::GET, &at, Bytes::new()).await?;
+        let (status, bytes) = (answer.status(), answer.into_body());
         if status == StatusCode::OK && blake3::hash(&bytes).to_hex().as_str() == built.blake3 {
             self.bundles += 1;
         } else {
