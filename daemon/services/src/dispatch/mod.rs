@@ -19,6 +19,7 @@
 
 pub mod balance;
 pub mod breaker;
+mod bunch;
 mod card;
 pub mod choice;
 pub mod credit;

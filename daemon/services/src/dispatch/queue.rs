@@ -20,6 +20,7 @@ use tokio::sync::Notify;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::Instant;
 
+use super::bunch::Flow;
 use super::choice::{Draws, choose};
 use super::priorities::ByPriority;
 use super::quota::Quota;
@@ -81,6 +82,7 @@ struct State {
     shelves: Vec<Shelf>,
     /// Asks so far.
     asked: u64,
+    flow: Flow,
     draws: Draws,
     finished: bool,
 }
@@ -135,14 +137,14 @@ impl QueueDispatch {
         let cluster = &dispatch.cluster;
         let shelves = (0..cluster.partitions()).map(|_| Shelf { stock: Stock::Unknown, asks: 0, last: 0 }).collect();
         let draws = Draws::new(stable(queue.as_str()) ^ cluster.node);
-        let config = &dispatch.balance.config;
+        let (config, flow) = (&dispatch.balance.config, Flow::new(Instant::now()));
         let this = Arc::new(Self {
             shares: dispatch.shares.of(&queue, &profile, cluster.partitions()),
             queue,
             profile,
             slow_start: Duration::from_millis(config.slow_start_ms),
             sticky_wait_ms: config.sticky_wait_ms,
-            state: Mutex::new(State { waiters: VecDeque::new(), shelves, asked: 0, draws, finished: false }),
+            state: Mutex::new(State { waiters: VecDeque::new(), shelves, asked: 0, flow, draws, finished: false }),
             wake: Notify::new(),
         });
         let tasks = cluster.tasks.clone();
@@ -271,7 +273,7 @@ impl QueueDispatch {
             }
             if let Some((partition, ready, chosen)) = self.best(cluster, &mut state) {
                 let first = || Some(ByPriority::of(cluster, &self.queue)?.first_in(partition as u16));
-                match self.reserve(&mut state.waiters, chosen, (ready, first), gate.as_deref()) {
+                match self.reserve(&mut state, chosen, (ready, first), gate.as_deref()) {
                     Some((waiter, max)) => break (partition, ready, waiter, max),
                     // Its credit was taken by another line at this very moment.
                     None => continue,
@@ -355,12 +357,13 @@ impl QueueDispatch {
     /// waiting.
     fn reserve(
         &self,
-        waiters: &mut VecDeque<Waiter>,
+        State { waiters, flow, .. }: &mut State,
         chosen: usize,
         (ready, first): (u64, impl FnOnce() -> Option<u64>),
         gate: Option<&Quota>,
     ) -> Option<(Waiter, u32)> {
         let among = u32::try_from(waiters.len()).unwrap_or(u32::MAX).max(1);
+        let bunch = flow.bunch(waiters.len(), Instant::now());
         let waiter = waiters.swap_remove_back(chosen)?;
         // More may be there than was told. A long poll is answered with what its one ask brings, so that it asks
         // for all that it takes, if nobody else waits.
@@ -370,8 +373,7 @@ impl QueueDispatch {
         let first = (is_poll && waiter.credit.open() > 1).then(first).flatten();
         let ready = first.map_or(ready, |first| ready.min(first));
         let wanted = ASK_JOBS_MAX.min(u32::try_from(ready).unwrap_or(u32::MAX)).max(1);
-        // What is there is for all who wait; where they are many, a few jobs at a time are still worth one ask.
-        let wanted = wanted.div_ceil(among).max((among / 8).clamp(1, 8)).min(wanted);
+        let wanted = wanted.div_ceil(among).max(bunch).min(wanted);
         let taken = waiter.credit.take(wanted);
         let allowed = waiter.card.quota.take(taken);
         let through = gate.map_or(allowed, |gate| gate.take(allowed));
@@ -451,6 +453,7 @@ impl QueueDispatch {
             if let Some(waiter) = asked.waiter {
                 let delivery = asked.answer.filter(|delivery| !delivery.jobs.is_empty());
                 let used = delivery.as_ref().map_or(0, |delivery| delivery.jobs.len() as u32);
+                state.flow.gave(used, Instant::now());
                 let (credit, unused) = (waiter.credit.clone(), asked.reserved.saturating_sub(used));
                 waiter.card.quota.put_back(unused);
                 if let Some(gate) = &asked.gate {

@@ -3,19 +3,22 @@ use tokio::sync::{mpsc, oneshot};
 use super::*;
 use crate::dispatch::{Card, Credit, InLine};
 
-fn line(waiters: Vec<Waiter>) -> (QueueDispatch, VecDeque<Waiter>) {
-    let state =
-        State { waiters: VecDeque::new(), shelves: Vec::new(), asked: 0, draws: Draws::new(1), finished: false };
+fn state(waiters: Vec<Waiter>, shelves: Vec<Shelf>) -> State {
+    let (flow, draws) = (Flow::new(Instant::now()), Draws::new(1));
+    State { waiters: waiters.into(), shelves, asked: 0, flow, draws, finished: false }
+}
+
+fn line(waiters: Vec<Waiter>) -> (QueueDispatch, State) {
     let dispatch = QueueDispatch {
         queue: Name::parse("queue", "q").unwrap(),
         profile: Arc::default(),
         shares: Arc::default(),
         slow_start: Duration::ZERO,
         sticky_wait_ms: 0,
-        state: Mutex::new(state),
+        state: Mutex::new(state(Vec::new(), Vec::new())),
         wake: Notify::new(),
     };
-    (dispatch, waiters.into())
+    (dispatch, state(waiters, Vec::new()))
 }
 
 fn streamed(name: &str, credit: u32) -> (Waiter, mpsc::Receiver<Delivery>) {
@@ -31,18 +34,30 @@ fn streamed(name: &str, credit: u32) -> (Waiter, mpsc::Receiver<Delivery>) {
 fn what_is_there_is_for_all_who_wait() {
     let open: Vec<_> = (0..4).map(|n| streamed(&format!("w-{n}"), 60)).collect();
     let (waiters, _receivers): (Vec<_>, Vec<_>) = open.into_iter().unzip();
-    let (line, mut waiters) = line(waiters);
+    let (line, mut state) = line(waiters);
     let mut draws = Draws::new(4);
     let mut given = std::collections::BTreeMap::new();
     let mut left = 60;
     while left > 0 {
-        let chosen = line.choose(&mut waiters, &mut draws, None).unwrap();
-        let (waiter, jobs) = line.reserve(&mut waiters, chosen, (left, || None), None).unwrap();
+        let chosen = line.choose(&mut state.waiters, &mut draws, None).unwrap();
+        let (waiter, jobs) = line.reserve(&mut state, chosen, (left, || None), None).unwrap();
         *given.entry(waiter.card.worker.to_string()).or_insert(0) += jobs;
         left -= u64::from(jobs);
     }
     assert_eq!(given.len(), 4, "{given:?}");
     assert!(given.values().all(|jobs| (10..=20).contains(jobs)), "{given:?}");
+}
+
+#[test]
+fn where_jobs_flow_fast_a_worker_gets_a_few_at_once_within_its_credit() {
+    for (flow, credit, asked) in [(0, 9, 1), (10, 9, 3), (10, 2, 2)] {
+        let (waiters, _receivers): (Vec<_>, Vec<_>) = (0..3).map(|n| streamed(&format!("w-{n}"), credit)).unzip();
+        let (line, mut state) = line(waiters);
+        // Ahead of the clock, so that the flow does not age while this runs.
+        let later = Instant::now() + Duration::from_secs(3_600);
+        (0..100).for_each(|step| state.flow.gave(flow, later + Duration::from_millis(10) * step));
+        assert_eq!(line.reserve(&mut state, 0, (3, || None), None).unwrap().1, asked);
+    }
 }
 
 #[test]
@@ -62,8 +77,8 @@ fn no_partition_waits_behind_the_backlog_of_those_that_are_led_here() {
 fn a_long_poll_that_waits_alone_asks_for_all_that_it_takes() {
     let (sender, _receiver) = oneshot::channel();
     let card = Card::new(Name::parse("worker", "w").unwrap());
-    let (line, mut waiters) = line(vec![Waiter::plain(card, Credit::new(20), Sink::Once(sender))]);
-    let (_, jobs) = line.reserve(&mut waiters, 0, (1, || None), None).unwrap();
+    let (line, mut state) = line(vec![Waiter::plain(card, Credit::new(20), Sink::Once(sender))]);
+    let (_, jobs) = line.reserve(&mut state, 0, (1, || None), None).unwrap();
     assert_eq!(jobs, 20, "one job was told of, and more may have come since");
 }
 
@@ -72,8 +87,8 @@ fn a_long_poll_asks_a_partition_only_for_what_is_more_urgent_than_the_jobs_of_ot
     for (first, asked) in [(3, 3), (0, 1)] {
         let (sender, _receiver) = oneshot::channel();
         let card = Card::new(Name::parse("worker", "w").unwrap());
-        let (line, mut waiters) = line(vec![Waiter::plain(card, Credit::once(20), Sink::Once(sender))]);
-        assert_eq!(line.reserve(&mut waiters, 0, (11, || Some(first)), None).unwrap().1, asked);
+        let (line, mut state) = line(vec![Waiter::plain(card, Credit::once(20), Sink::Once(sender))]);
+        assert_eq!(line.reserve(&mut state, 0, (11, || Some(first)), None).unwrap().1, asked);
     }
 }
 
@@ -82,17 +97,17 @@ fn nobody_is_chosen_whose_standing_lets_nothing_through_and_the_rest_is_bounded_
     let ((bad, _a), (good, _b)) = (streamed("bad", 10), streamed("good", 10));
     bad.card.quota.renew(|_| 0);
     good.card.quota.renew(|_| 3);
-    let (line, mut waiters) = line(vec![bad, good]);
+    let (line, mut state) = line(vec![bad, good]);
     let gate = Quota::default();
     gate.renew(|_| 2);
     let mut draws = Draws::new(3);
-    let chosen = line.choose(&mut waiters, &mut draws, None).unwrap();
-    assert_eq!(waiters[chosen].card.worker.as_str(), "good");
-    let (waiter, jobs) = line.reserve(&mut waiters, chosen, (100, || None), Some(&gate)).unwrap();
+    let chosen = line.choose(&mut state.waiters, &mut draws, None).unwrap();
+    assert_eq!(state.waiters[chosen].card.worker.as_str(), "good");
+    let (waiter, jobs) = line.reserve(&mut state, chosen, (100, || None), Some(&gate)).unwrap();
     assert_eq!((jobs, waiter.credit.open(), waiter.credit.asked()), (2, 8, 2));
-    let chosen = line.choose(&mut waiters, &mut draws, None).unwrap();
-    assert!(line.reserve(&mut waiters, chosen, (100, || None), Some(&gate)).is_none(), "the type's is used up");
-    assert_eq!((waiter.card.quota.take(9), waiters.len()), (1, 2));
+    let chosen = line.choose(&mut state.waiters, &mut draws, None).unwrap();
+    assert!(line.reserve(&mut state, chosen, (100, || None), Some(&gate)).is_none(), "the type's is used up");
+    assert_eq!((waiter.card.quota.take(9), state.waiters.len()), (1, 2));
 }
 
 #[test]
@@ -101,14 +116,14 @@ fn kept_jobs_are_asked_for_by_the_worker_that_they_look_for() {
     let queue = Name::parse("queue", "q").unwrap();
     other.card.set_slots(&queue, Slots { any: !0b100, alike: 0 });
     own.card.set_slots(&queue, Slots { any: 0b100, alike: 0 });
-    let (line, mut waiters) = line(vec![other, own]);
+    let (line, mut state) = line(vec![other, own]);
     let kept = Some(Slots { any: 0b100, alike: 0b100 });
     for seed in 0..20 {
-        let chosen = line.choose(&mut waiters, &mut Draws::new(seed), kept).unwrap();
-        assert_eq!(waiters[chosen].card.worker.as_str(), "own");
+        let chosen = line.choose(&mut state.waiters, &mut Draws::new(seed), kept).unwrap();
+        assert_eq!(state.waiters[chosen].card.worker.as_str(), "own");
     }
-    waiters.retain(|waiter| waiter.card.worker.as_str() == "other");
-    assert_eq!(line.choose(&mut waiters, &mut Draws::new(1), kept), None);
+    state.waiters.retain(|waiter| waiter.card.worker.as_str() == "other");
+    assert_eq!(line.choose(&mut state.waiters, &mut Draws::new(1), kept), None);
 }
 
 #[test]
@@ -124,7 +139,7 @@ fn who_has_no_credit_steps_out_and_who_left_is_gone() {
 async fn a_pause_that_is_over_wakes_nobody_when_the_last_worker_has_left() {
     let past = Stock::Until(Instant::now() - Duration::from_millis(1));
     let shelves = vec![Shelf { stock: past, asks: 0, last: 0 }];
-    let state = State { waiters: VecDeque::new(), shelves, asked: 0, draws: Draws::new(1), finished: false };
+    let state = state(Vec::new(), shelves);
     let dispatch = QueueDispatch {
         queue: Name::parse("queue", "q").unwrap(),
         profile: Arc::default(),
