@@ -5,7 +5,7 @@
 //!
 //! | the last waits | the next batch |
 //! |---|---|
-//! | got commands that were spread out | waits, even if its first command finds no entry under way |
+//! | got commands that were spread out, or were ended by one | waits, even if its first command finds no entry under way |
 //! | ran out without such commands, several times | leaves as soon as it is as large as the last of those |
 //! | neither | waits if commands queued up behind the entry before it |
 
@@ -75,6 +75,8 @@ impl Company {
         match wait.since {
             None if now >= wait.until => (self.wait, self.is_steady) = (None, false),
             None => wait.since = Some(now),
+            // tokio's timer would tell up to 2 ms later.
+            Some(_) if now >= wait.until => (self.wait, self.is_steady, self.in_vain) = (None, true, 0),
             Some(since) if now >= since + SPREAD => (wait.is_spread, self.is_steady, self.in_vain) = (true, true, 0),
             Some(_) => {}
         }

@@ -45,7 +45,11 @@ impl Proposer {
     fn run(&mut self, mut arrivals: Vec<usize>, come_back: bool) -> Second {
         let Self { company, now } = self;
         let (mut second, mut batch, mut under_way) = (Second::default(), 0, None);
-        for step in 0..STEPS_PER_SECOND {
+        for step in 0.. {
+            // The last batch is answered too, so that the next load does not inherit its wait.
+            if step >= STEPS_PER_SECOND && batch == 0 && under_way.is_none() {
+                break;
+            }
             *now += STEP;
             if let Some((_, commands)) = under_way.take_if(|(ends, _)| *ends == step) {
                 company.answered(batch, *now);
@@ -53,8 +57,8 @@ impl Proposer {
                     arrivals.iter_mut().skip(step + CALLER_STEPS).take(commands).for_each(|next| *next += 1);
                 }
             }
-            if arrivals[step] > 0 {
-                batch += arrivals[step];
+            if let Some(commands @ 1..) = arrivals.get(step) {
+                batch += commands;
                 company.arrived(*now);
             }
             if company.until(batch).is_some_and(|until| until <= *now) {
@@ -76,8 +80,10 @@ impl Proposer {
 fn a_lone_caller_waits_once_at_most_whatever_load_came_before() {
     let mut proposer = Proposer::new();
     assert_eq!(proposer.with_callers(1).waits_ran_out, 0);
-    proposer.with_rate(2_000);
-    assert!(proposer.with_callers(1).waits_ran_out <= 1);
+    for rate in (500..=5_000).step_by(250) {
+        proposer.with_rate(rate);
+        assert!(proposer.with_callers(1).waits_ran_out <= 1, "after {rate} a second");
+    }
 }
 
 #[test]
@@ -96,4 +102,20 @@ fn steady_arrivals_are_gathered_also_after_a_time_of_few_callers() {
     proposer.with_rate(2_000);
     let second = proposer.with_rate(2_000);
     assert!(second.commands > 1_800 && second.entries < 400, "{second:?}");
+}
+
+#[test]
+fn a_command_that_comes_when_the_wait_is_over_ends_it_without_the_timer() {
+    let began = Instant::now();
+    let mut company = Company::new(began);
+    company.answered(1, began + WAIT - 2 * STEP);
+    company.arrived(began + WAIT - STEP);
+    assert_eq!(company.until(2), Some(began + WAIT));
+    company.arrived(began + WAIT);
+    assert_eq!(company.until(3), None);
+
+    company.entry_begins(began + WAIT);
+    company.answered(0, began + WAIT + STEP);
+    assert_eq!(company.until(1), Some(began + 2 * WAIT), "commands come steadily");
+    assert_eq!(company.until(ENOUGH), None);
 }
