@@ -61,7 +61,26 @@ impl fmt::Display for Timestamp {
         let (year, month, day) = self.date();
         let ms = self.0 % DAY_MS;
         let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1_000 % 60);
-        write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", ms % 1_000)
+        if year > 9_999 {
+            write!(f, "{}", year / 10_000)?;
+        }
+        // In one piece, since a writer of JSON looks through each piece by itself.
+        let mut text = *b"0000-00-00T00:00:00.000Z";
+        let fields = [
+            (0..4, year),
+            (5..7, month),
+            (8..10, day),
+            (11..13, hour),
+            (14..16, minute),
+            (17..19, second),
+            (20..23, ms % 1_000),
+        ];
+        for (place, mut number) in fields {
+            for digit in text[place].iter_mut().rev() {
+                (*digit, number) = (b'0' + (number % 10) as u8, number / 10);
+            }
+        }
+        f.write_str(std::str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }
 }
 
@@ -154,6 +173,8 @@ mod tests {
     fn known_times() {
         assert_eq!(Timestamp(0).to_string(), "1970-01-01T00:00:00.000Z");
         assert_eq!(Timestamp(951_782_400_000).to_string(), "2000-02-29T00:00:00.000Z");
+        assert_eq!(Timestamp(253_402_300_799_999).to_string(), "9999-12-31T23:59:59.999Z");
+        assert_eq!(Timestamp(253_402_300_800_007).to_string(), "10000-01-01T00:00:00.007Z");
         assert_eq!(ms("2001-09-09T01:46:40Z"), 1_000_000_000_000);
         assert_eq!(ms("2001-09-09T03:46:40.5+02:00"), 1_000_000_000_500);
         assert_eq!(ms("2001-09-08t20:16:40.1239-05:30"), 1_000_000_000_123);

@@ -376,14 +376,15 @@ impl<'a> State<'a> {
     /// each once per entry, since the leader looks when the whole entry is applied.
     pub(crate) fn effects(&mut self) -> Vec<Effect> {
         let (mut effects, paused) = (std::mem::take(&mut self.noted), self.paused);
-        for ((worker, number), Ends { done, failed, other }) in std::mem::take(&mut self.ended) {
+        // Popped, so that the next command reuses their memory.
+        while let Some(((worker, number), Ends { done, failed, other })) = self.ended.pop_first() {
             let queue = self.queue(number).def.name.clone();
             effects.push(Effect::LeasesEnded(LeasesEnded { worker, queue, done, failed, other }));
         }
-        for number in std::mem::take(&mut self.returned) {
+        while let Some(number) = self.returned.pop_first() {
             effects.push(Effect::LeasesReturned(self.queue(number).def.name.clone()));
         }
-        for number in std::mem::take(&mut self.woken) {
+        while let Some(number) = self.woken.pop_first() {
             let queue = self.queue(number);
             // Where a limit holds, others may wait for what it leaves.
             let lends = queue.def.home && queue.def.config.max_in_flight.is_some();

@@ -95,8 +95,8 @@ impl Front {
         let (method, version) = (request.method().clone(), request.version());
         let id = request_id(request.headers());
         let is_grpc = is_grpc(request.headers());
-        let uri = request.uri().clone();
-        let path = uri.path();
+        // Copied, since a clone of the URI would keep hyper from using its read buffer again.
+        let path = &*request.uri().path().to_owned();
         let accepts = if is_grpc { None } else { pack::accepts(request.headers()) };
         let (mut standings, mut endpoint) = (Standings::default(), None);
         // The branches are boxed, since this future is copied several times for each request.

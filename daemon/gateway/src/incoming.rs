@@ -82,6 +82,8 @@ impl Body for Coming {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let this = &mut *self;
+        // All that was announced has come. hyper would tell of the end a turn later, which costs each request two timers.
+        this.inner.take_if(|inner| inner.size_hint().exact() == Some(0) && inner.is_end_stream());
         let Some(inner) = &mut this.inner else { return Poll::Ready(None) };
         if let Poll::Ready(frame) = Pin::new(inner).poll_frame(cx) {
             this.timer = None;

@@ -77,6 +77,22 @@ async fn who_stops_in_the_middle_of_a_body_is_told_and_left() {
 }
 
 #[tokio::test]
+async fn a_connection_goes_on_after_bodies_of_a_known_length_and_in_chunks() {
+    let job = r#"{"queue":"q","payload":1}"#;
+    let head = "POST /api/v1/jobs HTTP/1.1\r\nhost: x\r\n";
+    let sized = format!("content-length: {}\r\n\r\n{job}", job.len());
+    let chunked = format!("transfer-encoding: chunked\r\n\r\n{:x}\r\n{job}\r\n0\r\n\r\n", job.len());
+    let calls =
+        format!("{head}{sized}{head}{chunked}{head}content-length: 0\r\n\r\n{head}connection: close\r\n{sized}");
+    let mut stream = TcpStream::connect(own_node(|_| {}).await.0).await.unwrap();
+    stream.write_all(calls.as_bytes()).await.unwrap();
+    let mut answers = String::new();
+    tokio::time::timeout(SOON, stream.read_to_string(&mut answers)).await.unwrap().unwrap();
+    let statuses: Vec<&str> = answers.split("HTTP/1.1 ").skip(1).map(|answer| &answer[..3]).collect();
+    assert_eq!(statuses, ["201", "201", "400", "201"], "{answers}");
+}
+
+#[tokio::test]
 async fn who_does_not_take_an_answer_is_left() {
     let address = impatient().await;
     put_large(address).await;

@@ -45,9 +45,9 @@ pub(super) async fn guarded<F: Future<Output = Response> + Send + 'static>(
     request: Request,
     handler: impl FnOnce(Request) -> F,
 ) -> Response {
-    let uri = request.uri().clone();
+    let path = request.uri().path().to_owned();
     let Some(access) = access::rest(request.method(), route) else {
-        return method_not_allowed(request.method().clone(), uri).await.into_response();
+        return method_not_allowed(request.method().clone(), request.uri().clone()).await.into_response();
     };
     let allowed = app.check(access, &call.caller).map(|()| handler(request));
     let until = (!UNTIMED.contains(&route)).then_some(call.deadline);
@@ -60,7 +60,7 @@ pub(super) async fn guarded<F: Future<Output = Response> + Send + 'static>(
             (Err(refusal), _) => refused(refusal),
         }
     };
-    noted(app, access, call, uri.path(), work, refused).await
+    noted(app, access, call, &path, work, refused).await
 }
 
 pub(super) async fn method_not_allowed(method: Method, uri: Uri) -> Refused {
