@@ -37,6 +37,7 @@ pub mod quota;
 mod rank;
 pub mod rendezvous;
 pub mod shares;
+mod shelf;
 pub mod streams;
 pub(crate) mod turns;
 mod undelivered;

@@ -9,12 +9,13 @@ use std::time::Duration;
 use bravo_cluster::Cluster;
 use bravo_cluster::protocol::Delivery;
 use bravo_common::ids::{GroupId, partition_group};
+use bravo_common::tasks::let_others_run;
 use bravo_common::telemetry::events::WorkerPicked;
 use bravo_model::command::{Lease, Sticky};
 use bravo_model::{Name, limits};
-use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::error::TrySendError;
@@ -27,55 +28,18 @@ use super::quota::Quota;
 use super::rank::{Rank, next_priority};
 use super::rendezvous::{Slots, stable};
 use super::shares::{self, Shares};
+use super::shelf::{Shelf, Stock, UnderWay};
 use super::waiter::{Sink, Waiter};
 use super::{Dispatch, Profile};
 
 /// Hungry partitions are asked again after this long, in case a message was lost.
 pub(crate) const SAFETY_ROUND: Duration = Duration::from_secs(1);
-/// Asks under way to one partition. Each brings a long poll the jobs of one worker, so that with few of them others wait for a
-/// round though jobs are there.
-const ASKS_MAX: usize = 32;
 /// Of so many asks, one goes to the partition that was asked longest ago; the others stay at this node if they can.
 const OLDEST_EVERY: u64 = 4;
 /// Jobs of one ask.
 const ASK_JOBS_MAX: u32 = limits::LEASE_JOBS_MAX;
 /// Waiters that are drawn, before each choice, to see whether they wait for nothing.
 const PRUNED: usize = 4;
-/// After a failed ask the partition is left alone for this long.
-const FAILED_PAUSE: Duration = Duration::from_millis(25);
-
-/// What this gateway knows of one partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stock {
-    /// Nobody asked yet.
-    Unknown,
-    /// At least so many are ready there.
-    Has(u64),
-    /// Nothing: its leader will tell.
-    Hungry,
-    /// Nothing before then.
-    Until(Instant),
-    /// Nothing before then but for workers that jobs of these slots look for.
-    Kept(Slots, Instant),
-}
-
-impl Stock {
-    /// When time alone will change it.
-    fn until(&self) -> Option<Instant> {
-        match self {
-            Self::Until(at) | Self::Kept(_, at) => Some(*at),
-            _ => None,
-        }
-    }
-}
-
-struct Shelf {
-    stock: Stock,
-    /// Asks under way.
-    asks: usize,
-    /// Which of the line's asks was the last one here.
-    last: u64,
-}
 
 struct State {
     waiters: VecDeque<Waiter>,
@@ -107,10 +71,8 @@ fn stocked(
     is_led_here: impl Fn(usize) -> bool,
 ) -> Option<(usize, u64)> {
     let is_oldest_due = asked.is_multiple_of(OLDEST_EVERY);
-    let stocked = shelves.iter().enumerate().filter_map(|(index, shelf)| match shelf.stock {
-        Stock::Has(ready) if shelf.asks < ASKS_MAX => Some((index, ready, asked - shelf.last)),
-        _ => None,
-    });
+    let stocked =
+        shelves.iter().enumerate().filter_map(|(index, shelf)| Some((index, shelf.unclaimed()?, asked - shelf.last)));
     let best = stocked.max_by_key(|&(index, ready, age)| Rank {
         priority: priority(index),
         ahead: Reverse(ahead(index)),
@@ -125,8 +87,8 @@ fn stocked(
 struct Asked {
     partition: u16,
     waiter: Option<Waiter>,
-    /// Credit that was set aside for it.
-    reserved: u32,
+    /// Credit was set aside for its jobs.
+    ask: UnderWay,
     /// Of what the type of agent has left it was taken too.
     gate: Option<Arc<Quota>>,
     answer: Option<Delivery>,
@@ -135,7 +97,7 @@ struct Asked {
 impl QueueDispatch {
     pub(super) fn start(dispatch: Arc<Dispatch>, queue: Name, profile: Arc<Profile>) -> Arc<Self> {
         let cluster = &dispatch.cluster;
-        let shelves = (0..cluster.partitions()).map(|_| Shelf { stock: Stock::Unknown, asks: 0, last: 0 }).collect();
+        let shelves = (0..cluster.partitions()).map(|_| Shelf::default()).collect();
         let draws = Draws::new(stable(queue.as_str()) ^ cluster.node);
         let (config, flow) = (&dispatch.balance.config, Flow::new(Instant::now()));
         let this = Arc::new(Self {
@@ -168,18 +130,18 @@ impl QueueDispatch {
     }
 
     pub(super) fn ready(&self, group: GroupId, ready: u64) -> bool {
-        self.set(group, Stock::Has(ready.max(1)));
+        self.change(group, |shelf| shelf.told(ready));
         self.state.lock().waiters.iter().any(|waiter| !waiter.is_gone() && waiter.credit.open() > 0)
     }
 
     pub(super) fn forget(&self, group: GroupId) {
-        self.set(group, Stock::Unknown);
+        self.change(group, |shelf| shelf.stock = Stock::Unknown);
     }
 
-    fn set(&self, group: GroupId, stock: Stock) {
+    fn change(&self, group: GroupId, change: impl FnOnce(&mut Shelf)) {
         let Some(index) = (group as usize).checked_sub(1) else { return };
         if let Some(shelf) = self.state.lock().shelves.get_mut(index) {
-            shelf.stock = stock;
+            change(shelf);
         }
         self.wake.notify_one();
     }
@@ -200,6 +162,11 @@ impl QueueDispatch {
         let mut safety = Instant::now() + SAFETY_ROUND;
         let mut idle_rounds = 0;
         loop {
+            let_others_run().await;
+            // The answers of one entry come together, and so should the asks for what they tell of.
+            while let Some(Some(asked)) = asks.next().now_or_never() {
+                self.settle(&dispatch, asked);
+            }
             while let Some(ask) = self.next_ask(&dispatch) {
                 asks.push(ask);
             }
@@ -264,34 +231,30 @@ impl QueueDispatch {
             }
         }
         if let Some(partition) = state.shelves.iter().position(|shelf| shelf.stock == Stock::Unknown) {
-            state.shelves[partition].stock = Stock::Hungry;
-            return Some(self.peek(cluster, partition as u16));
+            return Some(self.peek(cluster, partition as u16, state.shelves[partition].ask(0)));
         }
-        let (partition, ready, waiter, max) = loop {
+        let (partition, waiter, max) = loop {
             if gate.as_ref().is_some_and(|gate| gate.is_used_up()) {
                 return None;
             }
             if let Some((partition, ready, chosen)) = self.best(cluster, &mut state) {
                 let first = || Some(ByPriority::of(cluster, &self.queue)?.first_in(partition as u16));
                 match self.reserve(&mut state, chosen, (ready, first), gate.as_deref()) {
-                    Some((waiter, max)) => break (partition, ready, waiter, max),
+                    Some((waiter, max)) => break (partition, waiter, max),
                     // Its credit was taken by another line at this very moment.
                     None => continue,
                 }
             }
-            let has_stock = |shelf: &Shelf| matches!(shelf.stock, Stock::Has(_) | Stock::Kept(..));
+            let has_stock = |shelf: &Shelf| shelf.unclaimed().is_some() || shelf.kept().is_some();
             if !state.shelves.iter().any(has_stock) || !Self::step_out(&mut state.waiters) {
                 return None;
             }
         };
         state.asked += 1;
-        let last = state.asked;
-        let shelf = &mut state.shelves[partition];
-        (shelf.asks, shelf.last) = (shelf.asks + 1, last);
-        let left = ready.saturating_sub(u64::from(max));
-        shelf.stock = if left == 0 { Stock::Hungry } else { Stock::Has(left) };
+        state.shelves[partition].last = state.asked;
+        let ask = state.shelves[partition].ask(max);
         drop(state);
-        Some(self.ask(cluster, partition as u16, waiter, max, gate))
+        Some(self.ask(cluster, partition as u16, waiter, ask, gate))
     }
 
     /// Takes all out who left or have no credit, so that whoever gives them some puts them back and is noticed;
@@ -314,7 +277,7 @@ impl QueueDispatch {
     fn best(&self, cluster: &Cluster, state: &mut State) -> Option<(usize, u64, usize)> {
         let State { waiters, shelves, draws, asked, .. } = state;
         let is_led_here = |partition| cluster.leads(partition_group(partition as u16));
-        let are_several = shelves.iter().filter(|shelf| matches!(shelf.stock, Stock::Has(_))).nth(1).is_some();
+        let are_several = shelves.iter().filter(|shelf| shelf.unclaimed().is_some()).nth(1).is_some();
         let priority = |partition| if are_several { next_priority(cluster, &self.queue, partition as u16) } else { 0 };
         let (shares, now) = (self.shares.lock(), Instant::now().into_std());
         let stocked = stocked(shelves, *asked, priority, |partition| shares.ahead(partition, now), is_led_here);
@@ -324,12 +287,10 @@ impl QueueDispatch {
         {
             return Some((partition, ready, waiter));
         }
-        shelves.iter().enumerate().find_map(|(index, shelf)| match shelf.stock {
-            Stock::Kept(slots, _) if shelf.asks < ASKS_MAX => {
-                Some((index, 1, self.choose(waiters, draws, Some(slots))?))
-            }
-            _ => None,
-        })
+        shelves
+            .iter()
+            .enumerate()
+            .find_map(|(index, shelf)| Some((index, 1, self.choose(waiters, draws, Some(shelf.kept()?))?)))
     }
 
     /// Of two, the one with less to do. Those who are drawn and have no credit step out.
@@ -389,8 +350,8 @@ impl QueueDispatch {
         Some((waiter, through))
     }
 
-    fn peek(self: &Arc<Self>, cluster: &Arc<Cluster>, partition: u16) -> BoxFuture<'static, Asked> {
-        let asked = move |answer| Asked { partition, waiter: None, reserved: 0, gate: None, answer };
+    fn peek(self: &Arc<Self>, cluster: &Arc<Cluster>, partition: u16, ask: UnderWay) -> BoxFuture<'static, Asked> {
+        let asked = move |answer| Asked { partition, waiter: None, ask, gate: None, answer };
         let Ok(worker) = Name::parse("worker_id", "peek") else {
             return Box::pin(async move { asked(None) });
         };
@@ -408,7 +369,7 @@ impl QueueDispatch {
         cluster: &Arc<Cluster>,
         partition: u16,
         waiter: Waiter,
-        max: u32,
+        ask: UnderWay,
         gate: Option<Arc<Quota>>,
     ) -> BoxFuture<'static, Asked> {
         let Slots { any: slots, alike } = waiter.card.slots(&self.queue);
@@ -418,12 +379,12 @@ impl QueueDispatch {
             project: self.profile.project.clone(),
             labels: self.profile.labels.clone(),
             sticky: waiter.is_sticky.then_some(Sticky { slots, alike, wait_ms: self.sticky_wait_ms }),
-            ..Lease::new(self.queue.clone(), waiter.card.worker.clone(), max)
+            ..Lease::new(self.queue.clone(), waiter.card.worker.clone(), ask.jobs)
         };
         let (cluster, shares) = (cluster.clone(), self.shares.clone());
         Box::pin(async move {
             let answer = shares::lease(&cluster, &shares, partition, lease, 0).await.ok();
-            Asked { partition, waiter: Some(waiter), reserved: max, gate, answer }
+            Asked { partition, waiter: Some(waiter), ask, gate, answer }
         })
     }
 
@@ -432,29 +393,13 @@ impl QueueDispatch {
         let mut gone = None;
         {
             let mut state = self.state.lock();
-            let shelf = &mut state.shelves[asked.partition as usize];
-            if asked.waiter.is_some() {
-                shelf.asks = shelf.asks.saturating_sub(1);
-            }
-            match &asked.answer {
-                None => shelf.stock = Stock::Until(Instant::now() + FAILED_PAUSE),
-                Some(delivery) => {
-                    let kept = Slots { any: delivery.kept, alike: delivery.kept_alike };
-                    if let Some(ms) = delivery.retry_in_ms {
-                        let until = Instant::now() + Duration::from_millis(ms);
-                        let is_kept = kept != Slots::default();
-                        shelf.stock = if is_kept { Stock::Kept(kept, until) } else { Stock::Until(until) };
-                    } else if delivery.ready_left > 0 {
-                        shelf.stock = Stock::Has(delivery.ready_left);
-                    }
-                    // With nothing left the shelf is hungry already, or was told better meanwhile.
-                }
-            }
+            let (reserved, now) = (asked.ask.jobs, Instant::now());
+            state.shelves[asked.partition as usize].answered(asked.ask, asked.answer.as_ref(), now);
             if let Some(waiter) = asked.waiter {
                 let delivery = asked.answer.filter(|delivery| !delivery.jobs.is_empty());
                 let used = delivery.as_ref().map_or(0, |delivery| delivery.jobs.len() as u32);
-                state.flow.gave(used, Instant::now());
-                let (credit, unused) = (waiter.credit.clone(), asked.reserved.saturating_sub(used));
+                state.flow.gave(used, now);
+                let (credit, unused) = (waiter.credit.clone(), reserved.saturating_sub(used));
                 waiter.card.quota.put_back(unused);
                 if let Some(gate) = &asked.gate {
                     gate.put_back(unused);
@@ -473,7 +418,7 @@ impl QueueDispatch {
                     // Its stream is told by the credit that comes back, and stands in line again.
                     (None, Sink::Stream(..)) => {}
                 }
-                credit.settle(asked.reserved, used);
+                credit.settle(reserved, used);
             }
         }
         if let Some(delivery) = gone {

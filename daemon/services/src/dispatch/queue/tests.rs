@@ -62,7 +62,8 @@ fn where_jobs_flow_fast_a_worker_gets_a_few_at_once_within_its_credit() {
 
 #[test]
 fn no_partition_waits_behind_the_backlog_of_those_that_are_led_here() {
-    let mut shelves: Vec<_> = (0..6).map(|_| Shelf { stock: Stock::Has(9), asks: 0, last: 0 }).collect();
+    let mut shelves: Vec<_> = (0..6).map(|_| Shelf::default()).collect();
+    shelves.iter_mut().for_each(|shelf| shelf.told(9));
     let mut counts = [0; 6];
     for asked in 0..240 {
         let (partition, _) = stocked(&shelves, asked, |_| 4, |_| 0, |partition| partition < 2).unwrap();
@@ -138,7 +139,8 @@ fn who_has_no_credit_steps_out_and_who_left_is_gone() {
 #[tokio::test]
 async fn a_pause_that_is_over_wakes_nobody_when_the_last_worker_has_left() {
     let past = Stock::Until(Instant::now() - Duration::from_millis(1));
-    let shelves = vec![Shelf { stock: past, asks: 0, last: 0 }];
+    let mut shelves = vec![Shelf::default()];
+    shelves[0].stock = past;
     let state = state(Vec::new(), shelves);
     let dispatch = QueueDispatch {
         queue: Name::parse("queue", "q").unwrap(),
