@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// A batch of this many commands does not wait for more.
-const ENOUGH: usize = 8;
+const ENOUGH: usize = 7;
 /// A wait ends this long after the entry before it began.
 const WAIT: Duration = Duration::from_millis(3);
 /// Callers that were answered together come back closer to each other than this.

@@ -171,6 +171,8 @@ async fn run(
             !arrived.is_empty() && inflight.is_empty() && company_until.is_none()
         };
         if may_go {
+            // Twice, since dispatch lets others run too, and a worker's lease should not miss the entry of its ack.
+            let_others_run().await;
             let_others_run().await;
             let room = options.batch_commands_max.saturating_sub(arrived.len());
             arrived.extend(std::iter::from_fn(|| receiver.try_recv().ok()).take(room));
@@ -228,6 +230,10 @@ async fn run(
                     break;
                 }
                 company.arrived(Instant::now());
+                if !inflight.is_empty() {
+                    // Else each command would wake this task.
+                    let_others_run().await;
+                }
             }
         }
     }
