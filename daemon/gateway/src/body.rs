@@ -71,10 +71,9 @@ impl Taken {
     }
 
     /// Takes in the JSON of a request that does not carry its call.
-    pub(crate) async fn json(request: Request, app: &App, call: &Call) -> Result<Self, Refused> {
-        let (parts, body) = request.into_parts();
-        check_type(&parts.headers)?;
-        Self::read(app, Some(call), &parts.headers, body).await
+    pub(crate) async fn json(app: &App, call: &Call, headers: &HeaderMap, body: Body) -> Result<Self, Refused> {
+        check_type(headers)?;
+        Self::read(app, Some(call), headers, body).await
     }
 
     async fn read(app: &App, call: Option<&Call>, headers: &HeaderMap, body: Body) -> Result<Self, Refused> {

@@ -9,10 +9,13 @@ use bravo_model::command::Idempotency;
 use bravo_model::trace::Context;
 use bravo_model::{Code, Command, Envelope, Refusal, limits};
 use bytes::Bytes;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderName};
 
 use super::auth::Caller;
 
+const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+const TIMEOUT_MS: HeaderName = HeaderName::from_static("x-timeout-ms");
+const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 /// Longest time that a caller may ask for.
 const TIMEOUT_MS_MAX: u64 = 600_000;
 /// A client over gRPC keeps the time itself: it is answered so much earlier, or by a tenth of a short time, to hear why.
@@ -52,7 +55,7 @@ impl Call {
     pub(crate) fn read(headers: &HeaderMap, path: &str, limits: &Limits, caller: Caller) -> Result<Self, Refusal> {
         let given = timeout(headers)?;
         let timeout = given.unwrap_or(Duration::from_millis(limits.request_timeout_ms));
-        let key = match headers.get("idempotency-key") {
+        let key = match headers.get(IDEMPOTENCY_KEY) {
             None => None,
             Some(value) => {
                 let text = value.to_str().map_err(|_| invalid("Idempotency-Key: visible ASCII characters only"))?;
@@ -187,12 +190,12 @@ pub(crate) fn hash(parts: &[&[u8]]) -> [u8; 16] {
 }
 
 fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Refusal> {
-    if let Some(value) = headers.get("x-timeout-ms") {
+    if let Some(value) = headers.get(TIMEOUT_MS) {
         let ms = value.to_str().ok().and_then(|text| text.trim().parse::<u64>().ok()).filter(|ms| *ms > 0);
         let ms = ms.ok_or_else(|| invalid("X-Timeout-Ms: a number of milliseconds above 0"))?;
         return Ok(Some(Duration::from_millis(ms.min(TIMEOUT_MS_MAX))));
     }
-    let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };
+    let Some(value) = headers.get(GRPC_TIMEOUT) else { return Ok(None) };
     let span = value.to_str().ok().and_then(grpc_timeout).ok_or_else(|| invalid("grpc-timeout"))?;
     let span = span.min(Duration::from_millis(TIMEOUT_MS_MAX));
     Ok(Some(span - GRPC_MARGIN.min(span / 10)))

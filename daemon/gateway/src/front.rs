@@ -35,6 +35,8 @@ use super::rest::pack;
 use super::{linked, mcp, rest};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// Longest request id that is taken over from a caller.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 /// Answered to anybody at any time: what operators and their machines ask.
@@ -228,7 +230,7 @@ impl Front {
 /// Whether a browser asks for a page that did not come from here. Others than browsers say nothing of the kind.
 fn is_of_another_site<T>(request: &Request<T>) -> bool {
     let said = |name: HeaderName| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
-    match (said(HeaderName::from_static("sec-fetch-site")), said(ORIGIN)) {
+    match (said(FETCH_SITE), said(ORIGIN)) {
         (Some(site), _) => !matches!(site, "same-origin" | "none"),
         (None, Some(origin)) => {
             let host = said(HOST).or(request.uri().authority().map(|authority| authority.as_str()));
@@ -292,7 +294,7 @@ fn trace_id(headers: &HeaderMap) -> Option<HeaderValue> {
 
 /// The caller's span, as W3C's Trace Context has it.
 fn context(headers: &HeaderMap) -> Option<Context> {
-    let parent = headers.get("traceparent")?.to_str().ok()?;
+    let parent = headers.get(TRACEPARENT)?.to_str().ok()?;
     let states: Vec<_> = headers.get_all("tracestate").iter().filter_map(|state| state.to_str().ok()).collect();
     Context::parse(parent, Some(&states.join(",")))
 }

@@ -113,12 +113,12 @@ impl Cluster {
     }
 
     /// Answers what a node (this one or a peer) asks of this node.
-    pub async fn respond(&self, from: NodeId, request: Request) -> Response {
+    pub fn respond(&self, from: NodeId, request: Request) -> BoxFuture<'_, Response> {
         let handler = self.handlers.0.read().get(&request.kind()).cloned();
         match (request, handler) {
-            (Request::Relay(relay), _) => self.relay(relay).await,
-            (request, Some(handler)) => handler(from, request).await,
-            (_, None) => Response::Unsupported,
+            (Request::Relay(relay), _) => self.relay(relay),
+            (request, Some(handler)) => handler(from, request),
+            (_, None) => Box::pin(ready(Response::Unsupported)),
         }
     }
 
@@ -137,11 +137,17 @@ impl Cluster {
         join_all(calls).await
     }
 
-    pub(super) async fn request(&self, node: NodeId, request: Request) -> Result<Response, TransportError> {
+    /// Not an `async fn`, whose future would keep room for the request.
+    pub(super) fn request(
+        &self,
+        node: NodeId,
+        request: Request,
+    ) -> impl Future<Output = Result<Response, TransportError>> {
         if node == self.node {
-            return Ok(self.respond(node, request).await);
+            self.respond(node, request).map(Ok).left_future()
+        } else {
+            self.request_peer(node, request).right_future()
         }
-        self.request_peer(node, request).await
     }
 
     fn request_peer(&self, node: NodeId, request: Request) -> BoxFuture<'_, Result<Response, TransportError>> {

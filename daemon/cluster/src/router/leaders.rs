@@ -147,15 +147,15 @@ impl Cluster {
     }
 
     /// Calls the group's leader until it replies or `deadline` passes; at least once.
-    pub async fn call_leader<C: Call>(
+    pub fn call_leader<C: Call>(
         &self,
         group: GroupId,
         call: C,
         repeat: Repeat,
         deadline: Instant,
-    ) -> Result<C::Reply, Refusal> {
-        let response = self.request_leader(group, call.into(), repeat, deadline).await?;
-        C::from_response(response).map_err(|other| Refusal::new(Code::Internal, wrong_reply(&other)))
+    ) -> impl Future<Output = Result<C::Reply, Refusal>> {
+        let response = self.request_leader(group, call.into(), repeat, deadline);
+        async { C::from_response(response.await?).map_err(|other| Refusal::new(Code::Internal, wrong_reply(&other))) }
     }
 
     fn request_leader(
@@ -188,7 +188,7 @@ impl Cluster {
                 None => "no leader is known".to_owned(),
                 Some(node) => match tokio::time::timeout_at(
                     (deadline + ANSWER_PATIENCE).into(),
-                    self.request_while_leading(here, node, request.clone()),
+                    self.request_while_leading(here, node, &request),
                 )
                 .await
                 {
@@ -248,10 +248,11 @@ impl Cluster {
         &self,
         group: &Group,
         node: NodeId,
-        request: Request,
+        request: &Request,
     ) -> Result<Response, TransportError> {
+        let answer = self.request(node, request.clone());
         if node == self.node {
-            return self.request(node, request).await;
+            return answer.await;
         }
         let patience = if request.waits() { MOVED_WAITING_PATIENCE } else { MOVED_PATIENCE.max(group.lease()) };
         let moved = async {
@@ -267,7 +268,7 @@ impl Cluster {
         };
         tokio::select! {
             biased;
-            answer = self.request(node, request) => answer,
+            answer = answer => answer,
             () = moved => Ok(Response::Unknown(format!("node {node} fell silent, and another one leads"))),
         }
     }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use bravo_model::Name;
+use futures_util::FutureExt;
 use http::Method;
+use http::request::Parts;
 
 use super::extract::Queue;
 use super::guard::guarded;
@@ -53,16 +55,22 @@ impl Frequent {
     }
 
     /// Has it done, if its caller may make it.
-    pub(crate) async fn answer(self, app: &Arc<App>, call: &Call, in_flight: InFlight, request: Request) -> Response {
-        guarded(app, self.route(), call, request, |request| {
-            let (app, call) = (app.clone(), call.clone());
-            Box::pin(async move { self.handle(app, call, in_flight, request).await.into_response() })
+    pub(crate) fn answer(
+        self,
+        app: &Arc<App>,
+        call: &Call,
+        in_flight: InFlight,
+        request: Request,
+    ) -> impl Future<Output = Response> {
+        guarded(app, self.route(), call, request, move |request| {
+            Box::pin(self.handle(app.clone(), call.clone(), in_flight, request)).map(Answered::into_response)
         })
-        .await
     }
 
     async fn handle(self, app: Arc<App>, call: Call, in_flight: InFlight, request: Request) -> Answered {
-        let body = Taken::json(request, &app, &call).await?;
+        let (Parts { headers, .. }, body) = request.into_parts();
+        let body = Taken::json(&app, &call, &headers, body).await?;
+        drop(headers);
         // Boxed, so that each has a future of its own size.
         match self {
             Self::Enqueue => Box::pin(jobs::enqueue(State(app), call, body)).await,

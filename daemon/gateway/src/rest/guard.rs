@@ -6,6 +6,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use bravo_model::{Code, Refusal};
+use futures_util::FutureExt;
 use http::{Method, Uri};
 
 use crate::app::App;
@@ -38,16 +39,18 @@ pub(super) async fn layer(State(app): State<Arc<App>>, request: Request, next: N
 }
 
 /// Hands the request over if the caller may make the call of this route, and ends it when the caller stops waiting.
-pub(super) async fn guarded<F: Future<Output = Response> + Send + 'static>(
+/// Not an `async fn`, whose future would keep room for the request.
+pub(super) fn guarded<F: Future<Output = Response> + Send + 'static>(
     app: &Arc<App>,
     route: &str,
     call: &Call,
     request: Request,
     handler: impl FnOnce(Request) -> F,
-) -> Response {
+) -> impl Future<Output = Response> {
     let path = request.uri().path().to_owned();
     let Some(access) = access::rest(request.method(), route) else {
-        return method_not_allowed(request.method().clone(), request.uri().clone()).await.into_response();
+        let refused = method_not_allowed(request.method().clone(), request.uri().clone());
+        return refused.map(Refused::into_response).left_future();
     };
     let allowed = app.check(access, &call.caller).map(|()| handler(request));
     let until = (!UNTIMED.contains(&route)).then_some(call.deadline);
@@ -60,7 +63,7 @@ pub(super) async fn guarded<F: Future<Output = Response> + Send + 'static>(
             (Err(refusal), _) => refused(refusal),
         }
     };
-    noted(app, access, call, &path, work, refused).await
+    async move { noted(app, access, call, &path, work, refused).await }.right_future()
 }
 
 pub(super) async fn method_not_allowed(method: Method, uri: Uri) -> Refused {

@@ -43,7 +43,7 @@ pub(crate) async fn lease(
     }
     if let Some(again) = Again::of(app, call, digest) {
         // A key that stands for another call ends nothing.
-        again.first().await?;
+        Box::pin(again.first()).await?;
     }
     let ended = async {
         // The key is for what is leased. An ack may be repeated without one.
@@ -70,7 +70,20 @@ async fn given(
     digest: [u8; 16],
     may_fail: bool,
 ) -> Result<Vec<proto::LeasedJob>, Refusal> {
-    let Some(again) = Again::of(app, call, digest) else { return Ok(taken(wait_for_jobs(app, call, wanted).await?)) };
+    match Again::of(app, call, digest) {
+        None => Ok(taken(wait_for_jobs(app, call, wanted).await?)),
+        Some(again) => Box::pin(given_once(app, call, wanted, again, may_fail)).await,
+    }
+}
+
+/// The same for a call that has a key. Boxed, like the other branches here, so that calls without them have small futures.
+async fn given_once(
+    app: &Arc<App>,
+    call: &Call,
+    wanted: LeaseCall,
+    again: Again<'_>,
+    may_fail: bool,
+) -> Result<Vec<proto::LeasedJob>, Refusal> {
     if let Some(first) = again.first().await? {
         return Ok(first);
     }
@@ -124,7 +137,7 @@ async fn ready_jobs(app: &App, asks: &[Ask]) -> Result<Undelivered, Refusal> {
     let mut leased = Undelivered::new(&app.dispatch);
     for (lease, card) in asks {
         let Some(rest) = rest_of(lease, &leased) else { break };
-        match app.dispatch.lease_now(card, rest, None).await {
+        match Box::pin(app.dispatch.lease_now(card, rest, None)).await {
             Ok(more) => leased.merge(noted(app, card, more)),
             Err(refusal) if leased.is_empty() => return Err(refusal),
             Err(_) => break,
@@ -146,7 +159,7 @@ async fn awaited_jobs(app: &Arc<App>, call: &Call, asks: &[Ask], until: Instant)
     }
     if let Some(rest) = rest_of(lease, &leased)
         && app.dispatch.may_have_more(&lease.queue, partition, call.began)
-        && let Ok(more) = app.dispatch.lease_now(card, rest, Some(partition)).await
+        && let Ok(more) = Box::pin(app.dispatch.lease_now(card, rest, Some(partition))).await
     {
         leased.merge(more);
     }

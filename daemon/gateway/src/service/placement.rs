@@ -79,12 +79,12 @@ impl Load {
         // The last choice is kept until it is busy; another one must be well below that.
         let room = |partition: u16, busy: f64| busy < if partition == self.last { BUSY } else { BUSY / 2.0 };
         let all = || (0u16..).zip(self.busy.iter().copied());
-        let free: Vec<u16> = all().filter(|&(p, busy)| is_led(p) && room(p, busy)).map(|(p, _)| p).collect();
-        if let Some(first) = free.get(attempt.checked_rem(free.len()).unwrap_or(0)) {
+        let free = all().filter(|&(p, busy)| room(p, busy) && is_led(p)).map(|(p, _)| p);
+        if let Some(first) = free.cycle().nth(attempt) {
             if attempt == 0 {
-                self.last = *first;
+                self.last = first;
             }
-            return *first;
+            return first;
         }
         // All are busy: share the load.
         let mut led: Vec<(u16, f64)> = all().filter(|(p, _)| is_led(*p)).collect();

@@ -62,7 +62,7 @@ pub(super) fn split(
             None => {
                 let mut portion = Portion { partition, places: vec![place], jobs: Vec::new() };
                 // Mostly all jobs go to one partition.
-                portion.jobs.reserve(if portions.is_empty() { all } else { 1 });
+                portion.jobs.reserve_exact(if portions.is_empty() { all } else { 1 });
                 portion.jobs.push(job);
                 portions.push(portion);
             }
