@@ -7,13 +7,14 @@ Turns are short (turns.py), except at a fixed rate: its calls would come in burs
 """
 
 import argparse
+import signal
 import statistics
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
 from cluster import Cluster
-from turns import PATIENT, take_turns
+from turns import PATIENT, Load, take_turns
 
 LOADS = {
     "batches": "--batch 64",
@@ -23,12 +24,22 @@ LOADS = {
     "following": "--batch 1 --transport rest --follow-leader",
     "rate": "--mode mixed --rate 1000 --workers 8",
 }
-FIGURES = ("jobs/s", "CPU-s per 100,000", "most memory of a node, MiB")
+FIGURES = ("jobs/s", "CPU-s per 100,000", "most memory of a node, MiB", "enqueue, p99 ms", "delivery, p50 ms")
+
+
+def at_fixed_rate(programs: Path, options: list[str], args: argparse.Namespace) -> tuple[float, ...]:
+    """All figures, the latencies too: this cluster runs alone, and is never stopped."""
+    with ExitStack() as stack:
+        cluster = Cluster(programs, args.port, 3, stack, PATIENT)
+        load = Load(cluster, options, args.seconds, 1, stack)
+        load.send(signal.SIGCONT)
+        enqueue, delivery = load.report["enqueue"]["p99_us"], load.report["delivery"]["p50_us"]
+        return (*load.speed(), cluster.memory_mib(), enqueue / 1000, delivery / 1000)
 
 
 def measure(builds: list[Path], options: list[str], args: argparse.Namespace) -> dict[Path, tuple[float, ...]]:
-    if "--rate" in options and len(builds) > 1:
-        return {programs: measure([programs], options, args)[programs] for programs in builds}
+    if "--rate" in options:
+        return {programs: at_fixed_rate(programs, options, args) for programs in builds}
     with ExitStack() as stack:
         clusters = [Cluster(programs, args.port + 100 * n, 3, stack, PATIENT) for n, programs in enumerate(builds)]
         speeds = take_turns(dict.fromkeys(clusters, options), args.seconds)
@@ -38,7 +49,7 @@ def measure(builds: list[Path], options: list[str], args: argparse.Namespace) ->
 def compare(own: Path, other: Path, load: str, args: argparse.Namespace) -> None:
     orders = [[own, other] if turn % 2 else [other, own] for turn in range(args.rounds)]
     rounds = [measure(order, LOADS[load].split(), args) for order in orders]
-    for figure, name in enumerate(FIGURES):
+    for figure, name in enumerate(FIGURES[: len(rounds[0][own])]):
         this, that = (statistics.median(found[programs][figure] for found in rounds) for programs in (own, other))
         ratios = [found[own][figure] / found[other][figure] for found in rounds]
         ratio = f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"

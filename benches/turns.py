@@ -14,7 +14,8 @@ import statistics
 import subprocess
 import time
 from contextlib import ExitStack
-from typing import NamedTuple
+from functools import cached_property
+from typing import Any, NamedTuple
 
 from cluster import Cluster
 
@@ -49,8 +50,13 @@ class Load:
         for process in [*self.nodes, self.process]:
             process.send_signal(number)
 
+    @cached_property
+    def report(self) -> dict[str, Any]:
+        """Waits for the end of the load."""
+        return dict(json.loads(self.process.communicate()[0]))
+
     def speed(self) -> Speed:
-        report = json.loads(self.process.communicate()[0])
+        report = self.report
         if report["errors"]:
             raise SystemExit(f"calls failed: {report['errors']}")
         rate = report["enqueued_per_second" if report["mode"] == "enqueue" else "finished_per_second"]
