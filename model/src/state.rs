@@ -374,8 +374,10 @@ impl<'a> State<'a> {
 
     /// What the leader is to do after the present command: queues that were woken and do deliver,
     /// each once per entry, since the leader looks when the whole entry is applied.
-    pub(crate) fn effects(&mut self) -> Vec<Effect> {
-        let (mut effects, paused) = (std::mem::take(&mut self.noted), self.paused);
+    pub(crate) fn add_effects(&mut self, effects: &mut Vec<Effect>) {
+        let paused = self.paused;
+        effects.reserve_exact(self.noted.len() + self.ended.len());
+        effects.append(&mut self.noted);
         // Popped, so that the next command reuses their memory.
         while let Some(((worker, number), Ends { done, failed, other })) = self.ended.pop_first() {
             let queue = self.queue(number).def.name.clone();
@@ -396,7 +398,6 @@ impl<'a> State<'a> {
                 }
             }
         }
-        effects
     }
 }
 

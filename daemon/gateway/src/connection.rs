@@ -22,7 +22,7 @@ use super::connections_per_address::CountedConnection;
 use super::front::Front;
 use super::incoming::Coming;
 use super::outgoing::Outgoing;
-use super::peer::{ClientCertificate, Peer};
+use super::peer::ClientCertificate;
 use super::tls::PublicTls;
 use super::wire::Wire;
 
@@ -105,18 +105,17 @@ impl Connection {
         T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         let Shared { front, patience, .. } = &*self.shared;
-        let peer = Peer { address: self.from };
+        let peer = self.from.ip();
         let (front, read, outgoing) = (front.clone(), patience.read, Outgoing::new());
         let going = outgoing.clone();
         let service = service_fn(move |request: Request<Incoming>| {
             let (front, going, certificate) = (front.clone(), going.clone(), certificate.clone());
             async move {
                 let mut request = Coming::watch(request, read).map(Body::new);
-                request.extensions_mut().insert(peer);
                 if let Some(certificate) = certificate {
                     request.extensions_mut().insert(certificate);
                 }
-                Ok::<_, Infallible>(front.answer(request).await.map(|body| going.watch(body)))
+                Ok::<_, Infallible>(front.answer(peer, request).await.map(|body| going.watch(body)))
             }
         });
         let connection = self.shared.builder.serve_connection(TokioIo::new(wire), service).into_owned();

@@ -1,6 +1,7 @@
 //! What is the same for every request: its id, who it is from, how large it may be, how many there may
 //! be, how long it took.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -91,8 +92,8 @@ impl Front {
         Self { app, rest, grpc, rates, times: RequestTimes::default() }
     }
 
-    /// Answers one request.
-    pub(crate) async fn answer(&self, mut request: Request<Body>) -> Response<Body> {
+    /// Answers one request of a connection from `peer`.
+    pub(crate) async fn answer(&self, peer: IpAddr, mut request: Request<Body>) -> Response<Body> {
         let began = Instant::now();
         let (method, version) = (request.method().clone(), request.version());
         let id = request_id(request.headers());
@@ -102,7 +103,7 @@ impl Front {
         let accepts = if is_grpc { None } else { pack::accepts(request.headers()) };
         let (mut standings, mut endpoint) = (Standings::default(), None);
         // The branches are boxed, since this future is copied several times for each request.
-        let mut response = match self.admit(&mut request, &mut standings).await {
+        let mut response = match self.admit(peer, &mut request, &mut standings).await {
             Ok((call, in_flight)) if is_grpc => Box::pin(self.serve_grpc(carrying(request, call, &in_flight))).await,
             Ok((call, in_flight)) => {
                 let response = match Frequent::of(&method, path) {
@@ -116,9 +117,8 @@ impl Front {
             }
             Err(refusal) => {
                 if refusal.code == Code::Unauthenticated {
-                    let source = self.rates.client((request.extensions(), request.headers()));
                     self.app.audit.write_later(NewEntry {
-                        actor: source.map_or_else(String::new, |address| format!("address:{address}")),
+                        actor: format!("address:{}", self.rates.client(peer, request.headers())),
                         action: "authenticate".into(),
                         target: format!("{method} {path}"),
                         result: refusal.code.as_str().into(),
@@ -170,7 +170,12 @@ impl Front {
     }
 
     /// Refuses what must not get further; finds what the handlers need to know.
-    async fn admit(&self, request: &mut Request<Body>, standings: &mut Standings) -> Result<(Call, InFlight), Refusal> {
+    async fn admit(
+        &self,
+        peer: IpAddr,
+        request: &mut Request<Body>,
+        standings: &mut Standings,
+    ) -> Result<(Call, InFlight), Refusal> {
         let headers = request.headers();
         let lines: usize = headers.iter().map(|(name, value)| name.as_str().len() + value.len() + 4).sum();
         let bytes = lines + request.uri().path_and_query().map_or(0, |path| path.as_str().len());
@@ -189,7 +194,6 @@ impl Front {
         let caller = if open {
             Caller::anybody()
         } else {
-            let parts = (request.extensions(), headers);
             let found = match PAGES.contains(&path) {
                 true => Ok(Found::Caller(Caller::anybody())),
                 false => self.app.door.look(&self.app.cluster, headers, request.extensions()),
@@ -201,7 +205,7 @@ impl Front {
                 _ => None,
             };
             let counted;
-            (*standings, counted) = self.rates.count(parts, known);
+            (*standings, counted) = self.rates.count(peer, headers, known);
             counted?;
             match found? {
                 Found::Caller(caller) => caller,

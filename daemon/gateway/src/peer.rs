@@ -1,19 +1,11 @@
 //! Who is at the other end of a connection, as far as the connection tells.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bravo_model::Name;
 use bravo_model::key::Roles;
 
 use super::trust::Shown;
-
-/// The other end of the connection that a request came by.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Peer {
-    /// Its address.
-    pub(crate) address: SocketAddr,
-}
 
 /// Who a client certificate says that it is; in a request's extensions where one was shown that the client CA signed.
 #[derive(Clone, Debug)]

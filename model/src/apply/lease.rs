@@ -115,7 +115,12 @@ impl State<'_> {
             }
             is_first && (front.len() as u64) < batch
         });
-        given.reserve(front.len());
+        // A first `reserve` would make room for four.
+        if given.is_empty() {
+            given.reserve_exact(front.len())
+        } else {
+            given.reserve(front.len())
+        }
         self.expect_events(front.len());
         for (key, seq) in front {
             let Some(job) = seq.and_then(|seq| self.job(seq)) else {

@@ -85,7 +85,7 @@ pub fn apply_observed(
     tracing: Option<Tracing>,
 ) -> (Vec<Outcome>, Observed) {
     let mut state = State::open(txn, partition, entry.at);
-    state.happened = is_watched.then(Vec::new);
+    state.happened = is_watched.then(|| Vec::with_capacity(entry.commands.len()));
     state.tracing = tracing;
     let outcomes = entry.commands.iter().map(|bytes| state.apply(bytes)).collect();
     let traced = state.tracing.take().map(|tracing| tracing.traced);
@@ -124,7 +124,7 @@ impl State<'_> {
         if let Some(idempotency) = &envelope.idempotency {
             self.keep(idempotency, &reply);
         }
-        effects.extend(self.effects());
+        self.add_effects(&mut effects);
         Outcome { reply, effects }
     }
 

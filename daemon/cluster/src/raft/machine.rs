@@ -156,7 +156,7 @@ impl Machine {
         // Later than the entry's stamp where rows came from a cluster whose time was ahead.
         self.replica.clock.at_least(now);
         let mut replies: Vec<Reply> = Vec::with_capacity(outcomes.len());
-        let mut effects = Vec::new();
+        let mut effects = Vec::with_capacity(outcomes.iter().map(|outcome| outcome.effects.len()).sum());
         for outcome in outcomes {
             replies.push(outcome.reply);
             effects.extend(outcome.effects);

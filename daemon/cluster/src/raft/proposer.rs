@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use std::vec::Drain;
 
 use bravo_common::ids::group_name;
 use bravo_common::tasks::{Tasks, let_others_run};
@@ -184,7 +185,7 @@ async fn run(
                 continue;
             }
             let batch = cut(&mut arrived, &options);
-            let (commands, replies): (Vec<_>, Vec<_>) = batch.into_iter().map(|p| (p.command, p.reply)).unzip();
+            let (commands, replies): (Vec<_>, Vec<_>) = batch.map(|p| (p.command, p.reply)).unzip();
             let data = Batch::encode(replica.clock.now(), &commands);
             let (responder, answer) = ProgressResponder::complete_only();
             match raft.write(data).responder(responder).await {
@@ -245,7 +246,7 @@ fn is_large(arrived: &[Proposal]) -> bool {
 }
 
 /// Takes the longest front of `arrived` that one entry may hold.
-fn cut(arrived: &mut Vec<Proposal>, options: &ProposerOptions) -> Vec<Proposal> {
+fn cut<'a>(arrived: &'a mut Vec<Proposal>, options: &ProposerOptions) -> Drain<'a, Proposal> {
     let mut bytes = 0;
     let end = arrived
         .iter()
@@ -255,8 +256,7 @@ fn cut(arrived: &mut Vec<Proposal>, options: &ProposerOptions) -> Vec<Proposal> 
             bytes > options.batch_bytes_max
         })
         .unwrap_or(arrived.len().min(options.batch_commands_max));
-    let rest = arrived.split_off(end.max(1));
-    std::mem::replace(arrived, rest)
+    arrived.drain(..end.max(1))
 }
 
 fn answer_all(replies: Vec<ReplySender>, result: Result<Applied, ProposeError>) {

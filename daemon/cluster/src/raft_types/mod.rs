@@ -72,7 +72,10 @@ impl Batch {
             return None;
         }
         let at = rest.get_u64_le();
-        let mut commands = Vec::new();
+        let lengths = std::iter::successors(rest.split_first_chunk(), |(len, behind)| {
+            behind.get(u32::from_le_bytes(**len) as usize..)?.split_first_chunk()
+        });
+        let mut commands = Vec::with_capacity(lengths.count());
         while rest.has_remaining() {
             let len = (rest.remaining() >= 4).then(|| rest.get_u32_le() as usize)?;
             commands.push((rest.remaining() >= len).then(|| rest.split_to(len))?);

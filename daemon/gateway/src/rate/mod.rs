@@ -21,15 +21,13 @@ use bravo_common::config::RateLimits;
 use bravo_common::telemetry::events::RateLimited;
 use bravo_model::{Code, Refusal};
 use governor::clock::DefaultClock;
-use http::{Extensions, HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use ipnet::IpNet;
 
 use address::Proxies;
 pub(crate) use address::{Source, within};
 use limiter::{Limiter, Rate, Standing};
 pub(crate) use projects::{Charge, Charged, Projects, SharedRate};
-
-use super::peer::Peer;
 
 const RATE_LIMIT: HeaderName = HeaderName::from_static("ratelimit");
 const RATE_LIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
@@ -69,13 +67,14 @@ impl Rates {
     /// Counts one request, which came under a valid key if `known`.
     pub(crate) fn count(
         &self,
-        parts: (&Extensions, &HeaderMap),
+        peer: IpAddr,
+        headers: &HeaderMap,
         known: Option<Arc<str>>,
     ) -> (Standings, Result<(), Refusal>) {
         let mut standings = Standings::default();
         let counted = match (known, &self.key, &self.address) {
             (Some(key), Some(limiter), _) => standings.note("key", limiter.count(&key)),
-            (None, _, Some(limiter)) => match self.asking(parts) {
+            (None, _, Some(limiter)) => match self.asking(peer, headers) {
                 Some(source) => standings.note("address", limiter.count(&source)),
                 None => Ok(()),
             },
@@ -89,14 +88,13 @@ impl Rates {
     }
 
     /// Whom a request is from.
-    pub(crate) fn client(&self, (extensions, headers): (&Extensions, &HeaderMap)) -> Option<IpAddr> {
-        let peer = extensions.get::<Peer>()?.address.ip();
-        Some(address::client(peer, headers, &self.proxies))
+    pub(crate) fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
+        address::client(peer, headers, &self.proxies)
     }
 
     /// Whom a request without a key is from; none if that address has no limit.
-    fn asking(&self, parts: (&Extensions, &HeaderMap)) -> Option<Source> {
-        let client = self.client(parts)?;
+    fn asking(&self, peer: IpAddr, headers: &HeaderMap) -> Option<Source> {
+        let client = self.client(peer, headers);
         (!within(&self.exempt, client)).then(|| Source::of(client))
     }
 }

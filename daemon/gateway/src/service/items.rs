@@ -35,7 +35,7 @@ pub(crate) async fn each<T: Part>(
         let reserve = call.envelope(call.idempotency("", digest, "call"), Command::Reserve);
         app.cluster.propose(partition_group(home), &reserve, Repeat::Safe, call.deadline).await?;
     }
-    let proposals = parts.into_iter().map(|(partition, (places, items))| {
+    let proposals = parts.into_iter().map(|(partition, places, items)| {
         let idempotency =
             if T::IS_REPEATABLE { call.idempotency("", digest, "") } else { Some(call.remembered("", digest)) };
         T::count(&items);
@@ -201,20 +201,25 @@ impl Part for Park {
 }
 
 /// Items by partition, each part with the places of its items.
-type Parts<T> = BTreeMap<u16, (Vec<usize>, Vec<T>)>;
+type Parts<T> = Vec<(u16, Vec<usize>, Vec<T>)>;
 
 /// Items that cannot be are answered already; the rest goes to its partitions.
 fn split<T: Part>(items: Vec<Item<T>>, partitions: u16) -> (Vec<T::Result>, Parts<T>) {
     let mut results = Vec::with_capacity(items.len());
-    let mut parts = Parts::new();
+    let mut parts = Parts::with_capacity(1);
     for (place, item) in items.into_iter().enumerate() {
         results.push(T::Result::default());
         let item = item.and_then(|(id, item)| depth::check_text("item", item.texts()).map(|()| (id, item)));
         match item {
             Ok((id, item)) if id.partition < partitions => {
-                let (places, items) = parts.entry(id.partition).or_default();
-                places.push(place);
-                items.push(item);
+                match parts.binary_search_by_key(&id.partition, |part| part.0) {
+                    Ok(at) => {
+                        let (_, places, items) = &mut parts[at];
+                        places.push(place);
+                        items.push(item);
+                    }
+                    Err(at) => parts.insert(at, (id.partition, vec![place], vec![item])),
+                }
             }
             Ok(_) => results[place] = Code::NotFound.into(),
             Err(refusal) => results[place] = refusal.code.into(),
@@ -242,8 +247,7 @@ mod tests {
         let bad = Err(Refusal::new(Code::PayloadTooLarge, "result"));
         let items = vec![item(1, 10), bad, item(0, 20), item(9, 30), item(1, 40)];
         let (results, parts) = split(items, 2);
-        assert_eq!(parts[&0], (vec![2], vec![nack(20)]));
-        assert_eq!(parts[&1], (vec![0, 4], vec![nack(10), nack(40)]));
+        assert_eq!(parts, [(0, vec![2], vec![nack(20)]), (1, vec![0, 4], vec![nack(10), nack(40)])]);
         let codes: Vec<&str> = results.iter().map(|result| result.code.as_str()).collect();
         assert_eq!(codes, ["", "payload_too_large", "", "not_found", ""]);
     }

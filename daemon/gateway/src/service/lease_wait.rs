@@ -54,12 +54,14 @@ pub(super) async fn first_delivery<'a>(
     }
     // A partition that is being asked for this worker may give jobs yet: better late than leased to nobody.
     credit.close();
-    let answered = async {
-        while credit.asked() > 0 {
-            credit.settled().await;
-        }
-    };
-    let _ = tokio::time::timeout(LATE, answered).await;
+    if credit.asked() > 0 {
+        let answered = async {
+            while credit.asked() > 0 {
+                credit.settled().await;
+            }
+        };
+        let _ = tokio::time::timeout(LATE, answered).await;
+    }
     Ok(asks.iter().zip(&mut lines).find_map(|(ask, line)| Some((ask, line.given.try_recv().ok()?))))
 }
 

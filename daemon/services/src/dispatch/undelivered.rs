@@ -36,6 +36,8 @@ impl Undelivered {
     /// Adds what one partition gave.
     pub fn add(&mut self, delivery: Delivery) {
         if !delivery.jobs.is_empty() {
+            // Most calls get one.
+            self.deliveries.reserve_exact(1);
             self.deliveries.push(delivery);
         }
     }

@@ -49,23 +49,23 @@ pub(super) fn split(
 ) -> Vec<Portion> {
     let mut free = Some(free);
     let mut free_at = None;
+    let placed =
+        |job| partition_of(job).unwrap_or_else(|| *free_at.get_or_insert_with(|| free.take().map_or(0, |free| free())));
+    let partitions: Vec<u16> = jobs.iter().map(placed).collect();
+    // Mostly all jobs go to one partition, and need not be moved.
+    if let Some((&partition, others)) = partitions.split_first()
+        && others.iter().all(|other| *other == partition)
+    {
+        return vec![Portion { partition, places: (0..jobs.len()).collect(), jobs }];
+    }
     let mut portions: Vec<Portion> = Vec::new();
-    let all = jobs.len();
-    for (place, job) in jobs.into_iter().enumerate() {
-        let partition =
-            partition_of(&job).unwrap_or_else(|| *free_at.get_or_insert_with(|| free.take().map_or(0, |free| free())));
+    for (place, (job, partition)) in jobs.into_iter().zip(partitions).enumerate() {
         match portions.iter_mut().find(|portion| portion.partition == partition) {
             Some(portion) => {
                 portion.places.push(place);
                 portion.jobs.push(job);
             }
-            None => {
-                let mut portion = Portion { partition, places: vec![place], jobs: Vec::new() };
-                // Mostly all jobs go to one partition.
-                portion.jobs.reserve_exact(if portions.is_empty() { all } else { 1 });
-                portion.jobs.push(job);
-                portions.push(portion);
-            }
+            None => portions.push(Portion { partition, places: vec![place], jobs: vec![job] }),
         }
     }
     portions
