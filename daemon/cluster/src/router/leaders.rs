@@ -9,13 +9,14 @@ use bravo_model::{Code, Envelope, Refusal, Reply};
 use futures_util::future::BoxFuture;
 
 use super::Cluster;
-use super::calls::wrong_reply;
+use super::calls::{CallError, wrong_reply};
 use crate::protocol::{
     AnyAnswer, AnyQuery, Call, Delivery, LeaseJobs, Propose, PutMarker, Query, QueryLeader, Request, Response,
     TransferLeadership, queries,
 };
 use crate::query;
 use crate::raft::group::Group;
+use crate::raft::proposer::ProposeError;
 use crate::transport::TransportError;
 
 /// How long a node that was asked as the leader may still answer when it has handed the leadership over, at least.
@@ -24,6 +25,8 @@ const MOVED_PATIENCE: Duration = Duration::from_secs(1);
 const MOVED_WAITING_PATIENCE: Duration = Duration::from_millis(100);
 /// How long after its deadline a call still waits for an answer that is under way.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(5);
+/// What its caller is told after that.
+const NO_ANSWER: &str = "no answer in time";
 /// How long a call looks for a leader. Elections take about a second; after this the caller had better ask another
 /// node.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
@@ -57,7 +60,7 @@ impl Cluster {
         let mut short = self.group(group).and_then(|here| envelope.encode_short(here.replica.rules()));
         let reply = loop {
             let (is_short, command) = (short.is_some(), short.take().unwrap_or_else(|| envelope.encode()));
-            match self.call_leader(group, Propose { group, command, is_new }, repeat, deadline).await {
+            match self.propose_encoded(Propose { group, command, is_new }, repeat, deadline).await {
                 // The leader has yet to apply the rules that this node goes by, and has proposed nothing.
                 Err(refusal) if is_short && refusal.code == Code::Conflict => {}
                 // The leader sheds before it looks at the key, and a repetition brings nothing new.
@@ -76,6 +79,21 @@ impl Cluster {
                 Ok(reply)
             }
         }
+    }
+
+    /// Where this node leads, the first try goes straight to its group, which spares most commands two boxed futures.
+    async fn propose_encoded(&self, call: Propose, repeat: Repeat, deadline: Instant) -> Result<Reply, Refusal> {
+        let group = call.group;
+        let failed_here = match self.group(group).filter(|here| here.replica.leader() == Some(self.node)) {
+            Some(here) => match in_time(deadline, here.propose(call.command.clone(), call.is_new)).await {
+                Ok(Ok(reply)) => return Ok(reply),
+                Ok(Err(error)) => Some(error),
+                Err(_) => return Err(unknown(group, NO_ANSWER)),
+            },
+            None => None,
+        };
+        let response = self.request_leader(group, call.into(), repeat, deadline, failed_here);
+        reply_to::<Propose>(response.await?)
     }
 
     /// Asks the group's leader for ready jobs of at least this priority, and tells it what lanes were given elsewhere. A
@@ -154,8 +172,8 @@ impl Cluster {
         repeat: Repeat,
         deadline: Instant,
     ) -> impl Future<Output = Result<C::Reply, Refusal>> {
-        let response = self.request_leader(group, call.into(), repeat, deadline);
-        async { C::from_response(response.await?).map_err(|other| Refusal::new(Code::Internal, wrong_reply(&other))) }
+        let response = self.request_leader(group, call.into(), repeat, deadline, None);
+        async { reply_to::<C>(response.await?) }
     }
 
     fn request_leader(
@@ -164,16 +182,19 @@ impl Cluster {
         request: Request,
         repeat: Repeat,
         deadline: Instant,
+        failed_here: Option<ProposeError>,
     ) -> BoxFuture<'_, Result<Response, Refusal>> {
-        Box::pin(self.follow_leader(group, request, repeat, deadline))
+        Box::pin(self.follow_leader(group, request, repeat, deadline, failed_here))
     }
 
+    /// `failed_here` is the outcome of a first try, if one was made at this node.
     async fn follow_leader(
         &self,
         group: GroupId,
         request: Request,
         repeat: Repeat,
         deadline: Instant,
+        mut failed_here: Option<ProposeError>,
     ) -> Result<Response, Refusal> {
         let here = self.group(group).ok_or_else(|| no_group(group))?;
         let mut hint = None;
@@ -183,17 +204,18 @@ impl Cluster {
         let mut may_be_done = false;
         loop {
             let hinted: Option<NodeId> = hint.take();
-            let target = hinted.or_else(|| here.replica.leader());
-            let problem = match target {
+            let tried = match (failed_here.take(), hinted.or_else(|| here.replica.leader())) {
+                (Some(error), _) => Some((self.node, Ok(Ok(CallError::from(error).into())))),
+                (None, Some(node)) => {
+                    Some((node, in_time(deadline, self.request_while_leading(here, node, &request)).await))
+                }
+                (None, None) => None,
+            };
+            let problem = match tried {
                 None => "no leader is known".to_owned(),
-                Some(node) => match tokio::time::timeout_at(
-                    (deadline + ANSWER_PATIENCE).into(),
-                    self.request_while_leading(here, node, &request),
-                )
-                .await
-                {
+                Some((node, outcome)) => match outcome {
                     Ok(Ok(Response::NotLeader(leader))) => {
-                        hint = leader.filter(|leader| Some(*leader) != target);
+                        hint = leader.filter(|leader| *leader != node);
                         if let Some(leader) = hint.filter(|leader| *leader != self.node) {
                             here.replica.learn_of(leader);
                         }
@@ -223,7 +245,7 @@ impl Cluster {
                         may_be_done = true;
                         error.to_string()
                     }
-                    Err(_) => return Err(unknown(group, "no answer in time")),
+                    Err(_) => return Err(unknown(group, NO_ANSWER)),
                 },
             };
             let since = || {
@@ -272,6 +294,14 @@ impl Cluster {
             () = moved => Ok(Response::Unknown(format!("node {node} fell silent, and another one leads"))),
         }
     }
+}
+
+fn in_time<F: Future>(deadline: Instant, answer: F) -> tokio::time::Timeout<F> {
+    tokio::time::timeout_at((deadline + ANSWER_PATIENCE).into(), answer)
+}
+
+fn reply_to<C: Call>(response: Response) -> Result<C::Reply, Refusal> {
+    C::from_response(response).map_err(|other| Refusal::new(Code::Internal, wrong_reply(&other)))
 }
 
 /// Ready when the last answer of a node, if it gave any, is so old.
