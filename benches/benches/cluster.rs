@@ -17,11 +17,14 @@ use bravo_services::dispatch::Sink;
 use bravo_services::dispatch::{Credit, Dispatch, Waiter};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
 
 /// Ports of the nodes, below the ephemeral ones.
 const PORT: u16 = 19_800;
 /// The partition that the jobs go to.
 const PARTITION: u16 = 0;
+/// So many share their entries.
+const CALLERS: u64 = 64;
 
 fn soon() -> Instant {
     Instant::now() + Duration::from_secs(10)
@@ -59,6 +62,16 @@ async fn ack(cluster: &Arc<Cluster>, delivery: &Delivery) {
     assert!(matches!(reply, Ok(Reply::Items(_))), "{reply:?}");
 }
 
+async fn work_off(cluster: &Arc<Cluster>, dispatch: &Arc<Dispatch>, jobs: u32) {
+    enqueue(cluster, jobs as usize).await;
+    let mut left = jobs;
+    while left > 0 {
+        let delivery = lease(dispatch, left).await;
+        left -= u32::try_from(delivery.jobs.len()).expect("a few");
+        ack(cluster, &delivery).await;
+    }
+}
+
 fn benches(c: &mut Criterion) {
     let runtime = Runtime::new().expect("a runtime");
     let folder = tempfile::tempdir().expect("a folder");
@@ -81,17 +94,17 @@ fn benches(c: &mut Criterion) {
     for jobs in [1_u32, 64] {
         group.throughput(Throughput::Elements(jobs.into()));
         group.bench_function(BenchmarkId::from_parameter(jobs), |b| {
-            b.to_async(&runtime).iter(|| async {
-                enqueue(&cluster, jobs as usize).await;
-                let mut left = jobs;
-                while left > 0 {
-                    let delivery = lease(&dispatch, left).await;
-                    left -= u32::try_from(delivery.jobs.len()).expect("a few");
-                    ack(&cluster, &delivery).await;
-                }
-            });
+            b.to_async(&runtime).iter(|| work_off(&cluster, &dispatch, jobs));
         });
     }
+    group.throughput(Throughput::Elements(CALLERS));
+    group.bench_function(format!("1 by each of {CALLERS} callers"), |b| {
+        let caller = |_| {
+            let (cluster, dispatch) = (cluster.clone(), dispatch.clone());
+            async move { work_off(&cluster, &dispatch, 1).await }
+        };
+        b.to_async(&runtime).iter(|| (0..CALLERS).map(caller).collect::<JoinSet<()>>().join_all());
+    });
     group.finish();
     for node in one {
         runtime.block_on(node.stop(Duration::from_secs(1)));
