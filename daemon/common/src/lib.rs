@@ -2,6 +2,7 @@
 
 pub mod config;
 pub mod ids;
+pub mod last;
 pub mod reload;
 pub mod tasks;
 pub mod telemetry;

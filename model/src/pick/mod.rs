@@ -65,6 +65,8 @@ pub(crate) struct Sight {
     passed: [bool; PRIORITIES],
     /// Whether a job was given.
     has_given: bool,
+    /// Whether a job with a sticky key was looked at.
+    saw_sticky: bool,
 }
 
 impl Sight {
@@ -72,7 +74,7 @@ impl Sight {
     pub(crate) fn new(jobs: u64) -> Self {
         let jobs = u32::try_from(jobs.min(limits::LEASE_JOBS_MAX.into())).unwrap_or(0);
         let looks = limits::LOOKS_MAX + limits::LOOKS_PER_JOB * jobs;
-        Self { looks, classes: Default::default(), passed: [false; PRIORITIES], has_given: false }
+        Self { looks, classes: Default::default(), passed: [false; PRIORITIES], has_given: false, saw_sticky: false }
     }
 
     /// A job was given.
@@ -116,16 +118,16 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
 
     /// The next job of the highest priority that has one for the asker.
     pub(crate) fn find(mut self) -> Found {
-        let open = |priority: &u8| self.stats.open.get(usize::from(*priority)).is_some_and(|open| *open > 0);
-        let passed = self.sight.passed;
-        let passed = |priority: &u8| passed.get(usize::from(*priority)).is_some_and(|passed| *passed);
-        let open: Vec<u8> = (0..PRIORITIES as u8).filter(|priority| open(priority) && !passed(priority)).collect();
-        for (lower, priority) in open.iter().enumerate().rev() {
+        let (stats, passed) = (self.stats, self.sight.passed);
+        let priorities = (0..PRIORITIES as u8).zip(stats.open.iter().zip(&passed));
+        let open = priorities.filter_map(|(priority, (jobs, passed))| (*jobs > 0 && !passed).then_some(priority));
+        let count = open.clone().count() as u32;
+        for (higher, priority) in (0..).zip(open.rev()) {
             // Each priority may use an equal part of what is left.
-            self.reserve = self.sight.looks - self.sight.looks / (lower as u32 + 1);
+            self.reserve = self.sight.looks - self.sight.looks / (count - higher);
             let found = match self.stats.lanes {
-                0 => self.only_lane(*priority),
-                _ => self.classes(*priority),
+                0 => self.only_lane(priority),
+                _ => self.classes(priority),
             };
             if let Some(found) = found {
                 return found;
@@ -135,7 +137,7 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
                 if self.sight.has_given {
                     break;
                 }
-                self.sight.passed.iter_mut().skip(usize::from(*priority)).take(1).for_each(|passed| *passed = true);
+                self.sight.passed.iter_mut().skip(usize::from(priority)).take(1).for_each(|passed| *passed = true);
                 self.is_short = false;
             }
         }
@@ -258,6 +260,7 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
         while let Some((key, seq)) = self.look(&from, &end) {
             is_empty = false;
             let (slot, place) = (table::slot_of(&key), table::last_u64(&key));
+            self.sight.saw_sticky |= slot != 0;
             if self.is_free(slot, requires, row::parse(self.rows, &key, &seq)) {
                 match first {
                     Some((best, _)) if best < place => before = before.min(place),
@@ -330,6 +333,8 @@ pub struct Offer {
     pub limits: Limits,
     /// There is a job for the asker, and the queue's limits let none out now.
     pub is_held_back: bool,
+    /// Jobs with sticky keys were looked at, so an asker with other slots may be offered something else.
+    pub depends_on_slots: bool,
 }
 
 /// How far the limits of a queue (`max_in_flight`, `rate_limit`) leave leases.
@@ -346,7 +351,8 @@ pub enum Limits {
 
 /// What a queue has for an asker whose limits let some jobs out; see [`crate::view::offer`].
 pub(crate) fn offer(rows: &impl Read, (number, stats): (u32, &Stats), lease: &Lease, ready: u64, now: Time) -> Offer {
-    match Picker::new(rows, (number, stats), None, (lease, &mut Sight::new(1)), now).find() {
+    let mut sight = Sight::new(1);
+    let offer = match Picker::new(rows, (number, stats), None, (lease, &mut sight), now).find() {
         Found::Front(Front { lane: 0, .. }) => Offer { ready, front: Some(stats.lane0.vtime), ..Offer::default() },
         Found::Front(Front { lane, .. }) => {
             let lane = row::read::<Lane>(rows, &table::lane(number, lane));
@@ -354,7 +360,8 @@ pub(crate) fn offer(rows: &impl Read, (number, stats): (u32, &Stats), lease: &Le
         }
         Found::Empty(..) => Offer { ready, ..Offer::default() },
         Found::Nothing(Kept { until, slots, alike }) => Offer { until, slots, alike, ..Offer::default() },
-    }
+    };
+    Offer { depends_on_slots: sight.saw_sticky, ..offer }
 }
 
 #[cfg(test)]

@@ -117,6 +117,25 @@ fn a_lease_for_one_project_never_gives_anothers_job() {
 }
 
 #[test]
+fn an_offer_tells_whether_other_slots_would_change_it_also_while_a_limit_holds_jobs_back() {
+    for max_in_flight in [None, Some(1)] {
+        for key in [None, Some("k")] {
+            let mut world = World::new();
+            world.set(QueueConfig { max_in_flight, ..QueueConfig::default() });
+            let first = world.add(|_| {});
+            assert_eq!(world.lease(1), [first]);
+            world.add(|job| job.sticky_key = key.map(Into::into));
+            let [own, other] = [bit("k"), !bit("k")].map(|slots| {
+                let sticky = Some(Sticky { slots, alike: !0, wait_ms: 1_000 });
+                view::offer(&world.rows, &Lease { sticky, ..Lease::new(name("q"), name("w"), 1) }, world.at)
+            });
+            assert_eq!(own.is_held_back, max_in_flight.is_some());
+            assert_eq!([own.depends_on_slots, other.depends_on_slots, own != other], [key.is_some(); 3]);
+        }
+    }
+}
+
+#[test]
 fn a_sticky_job_waits_for_its_worker_and_then_for_nobody() {
     let mut world = World::new();
     let sticky = world.add(|job| job.sticky_key = Some("k".into()));

@@ -20,6 +20,12 @@ pub fn quota(rows: &impl Read, project: &Name) -> Option<Quota> {
     row::read(rows, &table::of_project(tag::QUOTA, project))
 }
 
+/// Whether any project has a quota.
+pub fn has_quotas(rows: &impl Read) -> bool {
+    let prefix = table::key(tag::QUOTA, &[]);
+    rows.first(&prefix, &table::after(&prefix)).is_some()
+}
+
 /// All quotas, by project.
 pub fn quotas(rows: &impl Read) -> Vec<Quota> {
     let prefix = table::key(tag::QUOTA, &[]);

@@ -12,7 +12,7 @@
 //!   artifacts    artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves, put_away,
 //!                shard_refs, stays
 //!   the clock    now, next_due
-//!   meta group   audit, cluster_number, definition, definitions, key, keys, nodes, placement, quota, quotas,
+//!   meta group   audit, cluster_number, definition, definitions, has_quotas, key, keys, nodes, placement, quota, quotas,
 //!                scalings, scaling_events, scaling_memories, scaling_memory, template, templates, webhook, webhooks
 //!   partitions   known, subscriptions, usage
 //!   all of it    digest, is_paused, is_restoring
@@ -36,7 +36,7 @@ mod webhook;
 mod why;
 mod workflow;
 
-pub use access::{audit, key, keys, quota, quotas, usage};
+pub use access::{audit, has_quotas, key, keys, quota, quotas, usage};
 pub use approvals::{Approval, approvals};
 pub use artifact::{
     Found, artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves,

@@ -156,11 +156,14 @@ pub fn offer(rows: &impl Read, lease: &Lease, now: Time) -> Offer {
     let queue = (number, &stats);
     let open = open(rows, queue, now);
     let offer = match open.jobs {
+        0 if open.limits == Limits::Here(0) => {
+            let Offer { ready, depends_on_slots, .. } = pick::offer(rows, queue, lease, 1, now);
+            Offer { until: open.until, is_held_back: ready > 0, depends_on_slots, ..Offer::default() }
+        }
         0 => Offer { until: open.until, ..Offer::default() },
         ready => pick::offer(rows, queue, lease, ready, now),
     };
-    let is_held_back = matches!(open.limits, Limits::Here(0)) && pick::offer(rows, queue, lease, 1, now).ready > 0;
-    Offer { limits: open.limits, is_held_back, ..offer }
+    Offer { limits: open.limits, ..offer }
 }
 
 /// How many leases a queue's limits leave here once so many came back, for jobs of other partitions too; if none, and for its

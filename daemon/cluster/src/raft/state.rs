@@ -6,7 +6,7 @@
 
 mod engine;
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bravo_storage::state::StateStore;
@@ -24,11 +24,12 @@ pub struct State {
     rows: RwLock<StateStore>,
     /// A task has waited too long, and the lock was not free since. Others then step aside at once.
     is_slow: AtomicBool,
+    version: AtomicU64,
 }
 
 impl State {
     pub(crate) fn new(rows: StateStore) -> Self {
-        Self { rows: RwLock::new(rows), is_slow: AtomicBool::new(false) }
+        Self { rows: RwLock::new(rows), is_slow: AtomicBool::new(false), version: AtomicU64::new(0) }
     }
 
     /// Locks the rows for reading.
@@ -40,7 +41,15 @@ impl State {
     /// Locks the rows for changes.
     pub fn write(&self) -> RwLockWriteGuard<'_, StateStore> {
         let wait = || self.wait(|| self.rows.try_write_for(PATIENCE), || self.rows.write());
-        self.rows.try_write().unwrap_or_else(wait)
+        let rows = self.rows.try_write().unwrap_or_else(wait);
+        // With the lock held, so that nobody reads the old rows under the new version.
+        self.version.fetch_add(1, Ordering::SeqCst);
+        rows
+    }
+
+    /// Grows whenever the rows may change. What is read after this call holds for as long as it gives the same.
+    pub fn version(&self) -> u64 {
+        self.version.load(Ordering::SeqCst)
     }
 
     fn wait<G>(&self, soon: impl FnOnce() -> Option<G>, at_last: impl FnOnce() -> G) -> G {
@@ -110,6 +119,16 @@ mod tests {
 
     fn key(n: u32) -> Key {
         Key::new(&[&[1], n.to_be_bytes().as_slice()].concat())
+    }
+
+    #[test]
+    fn the_version_has_grown_before_rows_change_and_reads_leave_it() {
+        let state = State::new(StateStore::new(Arc::new(MemoryEngine::new()), StateOptions::default()));
+        let before = state.version();
+        drop(state.read());
+        assert_eq!(state.version(), before);
+        let _rows = state.write();
+        assert!(state.version() > before);
     }
 
     #[test]

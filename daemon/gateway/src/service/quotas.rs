@@ -12,10 +12,11 @@ use bravo_api::json::{QuotaAnswer, QuotaListAnswer};
 use bravo_cluster::protocol::queries;
 use bravo_cluster::{Repeat, query};
 use bravo_common::ids::{GroupId, META_GROUP};
+use bravo_common::last::Last;
 use bravo_common::telemetry::events::RateLimited;
 use bravo_model::command::Idempotency;
 use bravo_model::quota::{Quota, Usage};
-use bravo_model::{Code, Command, Name, Refusal, Reply};
+use bravo_model::{Code, Command, Name, Refusal, Reply, view};
 
 use super::spread::spread;
 use super::wrong_reply;
@@ -36,11 +37,13 @@ pub(crate) struct Added {
 pub(crate) struct Rates {
     began: Instant,
     projects: Projects,
+    /// Whether there are quotas, by the version of meta.
+    exist: Last<u64, bool>,
 }
 
 impl Default for Rates {
     fn default() -> Self {
-        Self { began: Instant::now(), projects: Projects::default() }
+        Self { began: Instant::now(), projects: Projects::default(), exist: Last::default() }
     }
 }
 
@@ -56,9 +59,15 @@ impl Rates {
     }
 }
 
+/// Whether any project has a quota.
+pub(crate) fn exist(app: &App) -> bool {
+    let meta = app.cluster.group(META_GROUP).map(|meta| &meta.replica.state);
+    meta.is_some_and(|state| app.quota_rates.exist.or_find(state.version(), || view::has_quotas(&*state.read())))
+}
+
 /// Whether anything bounds what a project has.
 pub(crate) fn bounds(app: &App, project: &Name) -> bool {
-    app.cluster.group(META_GROUP).is_some_and(|meta| query::quota(&meta.replica, project).is_some())
+    exist(app) && app.cluster.group(META_GROUP).is_some_and(|meta| query::quota(&meta.replica, project).is_some())
 }
 
 /// Refuses work that would take a project over its quota; if none is refused, all are charged for it.

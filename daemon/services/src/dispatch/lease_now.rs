@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::card::Card;
-use super::priorities::{Ask, ByPriority, top};
+use super::priorities::{Ask, ByPriority, before_limits, top};
 use super::rank::Rank;
 use super::shares::{self, Shares};
 use super::undelivered::Undelivered;
@@ -25,7 +25,10 @@ const PEEK_MAX: Duration = Duration::from_millis(500);
 impl Dispatch {
     /// Whether jobs of several priorities lie in several partitions, so that who is asked first matters.
     pub fn has_priorities(&self, queue: &Name) -> bool {
-        ByPriority::of(&self.cluster, queue).is_some()
+        // Each lease call comes here, and for most queues their counts settle it.
+        let versions = self.cluster.job_groups().map(|group| group.replica.state.version()).sum();
+        self.mixed.or_find((versions, queue.clone()), || before_limits(&self.cluster, queue).is_some())
+            && ByPriority::of(&self.cluster, queue).is_some()
     }
 
     /// Whether other partitions than this one are worth asking for a call that began then. They are not if this node's replicas

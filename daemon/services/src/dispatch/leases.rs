@@ -116,7 +116,7 @@ impl Dispatch {
             }
             _ => {}
         }
-        JobsStarted { jobs: &leased.jobs }.emit();
+        JobsStarted { jobs: &leased.jobs }.emit(&self.start_delays);
         let keys: Vec<_> = leased.jobs.iter().map(|job| view::payload_key(job.seq)).collect();
         let journals = journals(group, &leased.jobs);
         // If this fails, or the journals could not be read, the leases run out, and another replica gives the jobs to others.
@@ -133,12 +133,13 @@ impl Dispatch {
     fn ready_or_register(&self, group: &Group, node: NodeId, lease: &Lease) -> Offer {
         // The state's clock stands still while nothing is applied.
         let now = group.replica.clock.now();
-        let offer = || view::offer(&*group.replica.state.read(), lease, now);
+        let (id, state) = (group.replica.group, &group.replica.state);
+        let offer = || self.offers.to(lease, (id, state.version(), now), || view::offer(&*state.read(), lease, now));
         let first = offer();
         if first.ready > 0 {
             return first;
         }
-        self.hungry.register(group.replica.group, &lease.queue, node);
+        self.hungry.register(id, &lease.queue, node);
         // What became ready between the look and the note was not told to anybody.
         offer()
     }

@@ -30,6 +30,7 @@ mod lease_now;
 mod leases;
 mod loans;
 pub mod minimum;
+mod offers;
 pub mod overview;
 mod priorities;
 pub mod queue;
@@ -55,6 +56,8 @@ use bravo_cluster::protocol::{
 use bravo_cluster::raft::group::Group;
 use bravo_common::config::Balancing;
 use bravo_common::ids::{GroupId, group_name};
+use bravo_common::last::Last;
+use bravo_common::telemetry::events::StartDelays;
 use bravo_model::Name;
 use bravo_model::reply::LeasesEnded;
 use parking_lot::Mutex;
@@ -96,6 +99,10 @@ pub struct Dispatch {
     pub shares: shares::AllShares,
     /// Nodes that asked leaders on this one for jobs when there were none.
     hungry: Hungry,
+    offers: offers::Offers,
+    /// Whether a queue had several priorities in several partitions, by the sum of their versions.
+    mixed: Last<(u64, Name), bool>,
+    start_delays: StartDelays,
     /// Leases that are counted in other partitions.
     loans: Loans,
     /// Lease calls that wait for more than the first job.
@@ -115,6 +122,9 @@ impl Dispatch {
             balance: balance::Balance::new(config),
             shares: shares::AllShares::default(),
             hungry: Hungry::default(),
+            offers: offers::Offers::default(),
+            mixed: Last::default(),
+            start_delays: StartDelays::default(),
             loans: Loans::default(),
             minimums: minimum::Minimums::default(),
             cancel_calls: Arc::new(Semaphore::new(leases::CANCEL_CALLS_MAX)),

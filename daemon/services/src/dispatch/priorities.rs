@@ -28,13 +28,8 @@ pub(super) struct Ask {
 impl ByPriority {
     /// None if it does not matter whom one asks: all is in one partition, or of one priority.
     pub(super) fn of(cluster: &Cluster, queue: &Name) -> Option<Self> {
-        let replica = |partition| Some(&cluster.group(partition_group(partition))?.replica);
-        let open = view::open_by_priority::<StateStore>(queue);
-        let before_limits = |partition| Some((partition, open(&replica(partition)?.state.read())));
-        // Each lease call comes here, and for most queues their counts settle it.
-        let candidates = differing((0..cluster.partitions()).filter_map(before_limits))?;
-        let mut all = differing(candidates.into_iter().filter_map(|(partition, _)| {
-            let replica = replica(partition)?;
+        let mut all = differing(before_limits(cluster, queue)?.into_iter().filter_map(|(partition, _)| {
+            let replica = &cluster.group(partition_group(partition))?.replica;
             Some((partition, view::ready_by_priority(&*replica.state.read(), queue, replica.clock.now())))
         }))?;
         // Of jobs that are alike no partition's are always first.
@@ -71,6 +66,12 @@ impl ByPriority {
             given -= taken;
         }
     }
+}
+
+/// What [`differing`] makes of the queue's counts, whatever its limits let out.
+pub(super) fn before_limits(cluster: &Cluster, queue: &Name) -> Option<Vec<Ready>> {
+    let open = view::open_by_priority::<StateStore>(queue);
+    differing(cluster.job_groups().map(|group| (group.replica.partition, open(&group.replica.state.read()))))
 }
 
 /// The partitions that have jobs, if there are several, and several priorities among them.

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use bravo_model::Name;
 use bravo_model::reply::LeasedJob;
 use bravo_model::workflow::{Status, TemplateRef};
-use metrics::{counter, histogram};
+use metrics::{Histogram, counter, histogram};
 use tracing::{debug, trace, warn};
 
+use crate::last::Last;
 use crate::telemetry::{labels, metric};
 
 /// One call asked for something of runs.
@@ -32,11 +34,16 @@ pub struct JobsStarted<'a> {
     pub jobs: &'a [LeasedJob],
 }
 
+/// The histogram of the queue whose jobs started last, which spares a lookup by its label.
+#[derive(Default)]
+pub struct StartDelays(Last<Name, Histogram>);
+
 impl JobsStarted<'_> {
     /// Notes how long they had waited.
-    pub fn emit(&self) {
+    pub fn emit(&self, delays: &StartDelays) {
         let Some(first) = self.jobs.first() else { return };
-        let delays = histogram!(metric::START_DELAY, "queue" => labels::queue(first.queue.as_str()));
+        let find = || histogram!(metric::START_DELAY, "queue" => labels::queue(first.queue.as_str()));
+        let delays = delays.0.or_find(first.queue.clone(), find);
         for job in self.jobs {
             let started_at = job.expires_at.saturating_sub(job.lease_ms);
             delays.record(started_at.saturating_sub(job.ready_at) as f64 / 1_000.0);

@@ -96,6 +96,9 @@ impl Permit {
 
 /// Holds each project's share of the call against its quota.
 fn charge(app: &App, jobs: &[NewJob]) -> Result<Charged, Refusal> {
+    if !quotas::exist(app) {
+        return Ok(Charged::default());
+    }
     let mut shares: BTreeMap<&Name, Added> = BTreeMap::new();
     for job in jobs {
         let Added { jobs, bytes } = shares.entry(&job.project).or_default();
