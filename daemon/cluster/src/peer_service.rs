@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bravo_common::ids::{GroupId, NodeId};
+use bravo_model::grown::Grown;
 use bravo_model::{Code, Refusal, Time};
 use bravo_storage::snapshot::SnapshotReceiver;
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer, Request, Response, SnapshotStart};
 use crate::raft::group::Group;
 use crate::raft::machine::snapshot_name;
+use crate::raft::strides::Stride;
 use crate::raft_types::alias::{self, Snapshot, SnapshotMeta};
 use crate::raft_types::stored::Vote;
 use crate::raft_types::stored::messages::{AppendRequest, appended};
@@ -60,8 +62,8 @@ impl PeerService {
         self.cluster.get().is_some_and(|cluster| cluster.node == node)
     }
 
-    fn group(&self, group: GroupId) -> Option<Group> {
-        self.cluster.get()?.group(group).cloned()
+    fn group(&self, group: GroupId) -> Option<&Group> {
+        self.cluster.get()?.group(group)
     }
 
     async fn receive(&self, id: GroupId, mut stream: RecvStream) -> anyhow::Result<Bytes> {
@@ -145,7 +147,7 @@ impl Service for PeerService {
                     .pre_vote(request.into())
                     .await
                     .map(|response| ControlAnswer::Vote(response.into(), group.replica.condition())),
-                Control::Heartbeat(_, request, now) => heartbeat(&group, request, now).await,
+                Control::Heartbeat(_, request, now) => heartbeat(group, request, now).await,
                 Control::Transfer(_, request) => group
                     .raft
                     .handle_transfer_leader(request.into())
@@ -192,15 +194,15 @@ impl Service for PeerService {
 
     fn appends(&self, group: GroupId, requests: ReceiverStream<Append>) -> Option<BoxStream<'static, AppendAnswer>> {
         let group = self.group(group)?;
-        let replica = group.replica.clone();
+        let (replica, mut stride) = (group.replica.clone(), Stride::after(None));
         let requests = requests.map(move |Append { request, now }| {
             replica.hear_of(request.vote.candidate, committed(&request), now);
-            request.into()
+            stride.pass(request.into(), replica.is_unread())
         });
         let answers = group.raft.stream_append(requests);
         let replica = group.replica.clone();
         let answer = move |answer: Result<_, _>| match answer {
-            Ok(result) => Ok((appended(result), replica.condition())),
+            Ok(result) => Ok((appended(result), Grown { first: replica.condition(), new: replica.is_unread() })),
             Err(fatal) => Err(ToString::to_string(&fatal)),
         };
         Some(answers.map(answer).boxed())

@@ -205,12 +205,25 @@ impl Cluster {
 
     /// Reads this node's replica if it is no older than that.
     pub(crate) async fn query_here(&self, group: GroupId, query: &AnyQuery, max_ms: u64) -> Option<AnswerAsOf> {
-        if self.staleness_ms(group) > max_ms {
+        if !self.may_read_here(group, max_ms) {
             return None;
         }
         let as_of = self.as_of(group);
         let answer = query::answer(&self.group(group)?.replica, query).await.ok()?;
         Some((answer, as_of))
+    }
+
+    /// Whether this node's replica is no older than that. Either way it is kept current for the next reads.
+    pub fn may_read_here(&self, group: GroupId, max_ms: u64) -> bool {
+        if let Some(here) = self.group(group) {
+            here.replica.keep_current();
+        }
+        self.staleness_ms(group) <= max_ms
+    }
+
+    /// Somebody depends on this node's replicas of all partitions being current.
+    pub fn keep_current(&self) {
+        self.job_groups().for_each(|group| group.replica.keep_current());
     }
 
     /// How old this node's replica may be; `u64::MAX` if that cannot be told.

@@ -6,6 +6,7 @@ mod healing;
 mod leaders;
 mod leaving;
 mod members;
+mod strides;
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};

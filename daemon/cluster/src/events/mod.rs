@@ -73,6 +73,11 @@ impl Feed {
         kept.watchers > 0 || kept.wanted_until.is_some_and(|until| until > Instant::now())
     }
 
+    /// Whether anybody watches at this node.
+    pub(crate) fn is_watched(&self) -> bool {
+        self.kept.lock().watchers > 0
+    }
+
     /// Somebody watches at another node, and may come here next.
     pub fn want(&self) {
         self.kept.lock().wanted_until = Some(Instant::now() + LINGER);

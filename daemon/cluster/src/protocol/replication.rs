@@ -52,8 +52,9 @@ pub struct Append {
     pub now: Time,
 }
 
-/// The answer to an [`Append`]; an error text if the group does not run here.
-pub type AppendAnswer = Result<(AppendResult, Condition), String>;
+/// The answer to an [`Append`]; an error text if the group does not run here. Behind the condition stands whether nobody
+/// reads the replica, which nodes of earlier builds neither say nor read.
+pub type AppendAnswer = Result<(AppendResult, Grown<Condition, bool>), String>;
 
 /// What a snapshot stream begins with; the file's bytes follow. How many there are came later: nodes of earlier builds do not
 /// say it (0), and do not read it.

@@ -25,6 +25,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::long_view::LongView;
 use super::replica::{Replica, Tracer};
+use super::strides::Pauses;
 use crate::raft_types::alias::{LogId, Snapshot, SnapshotMeta, StoredMembership};
 use crate::raft_types::stored;
 use crate::raft_types::{Applied, Batch, TypeConfig};
@@ -214,7 +215,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
+        let mut pauses = Pauses::new();
         while let Some(next) = entries.next().await {
+            if pauses.is_due() && !self.replica.is_leader() && self.replica.is_unread() {
+                pauses.take().await;
+            }
             let (entry, responder) = next?;
             let log_id = entry.log_id;
             let answer = match entry.payload {

@@ -25,6 +25,7 @@ pub mod replica;
 mod scrub;
 pub mod spill_order;
 pub mod state;
+pub(crate) mod strides;
 pub mod tail;
 mod timer;
 pub(crate) mod voters;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bravo_common::ids::NodeId;
+use bravo_model::grown::Grown;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
@@ -142,12 +143,13 @@ impl Network {
                 async move {
                     let answer = sent.map_err(|e| rpc(&e))?.await.map_err(|_| rpc(&TransportError::Closed))?;
                     match transport::unpack::<AppendAnswer>(&answer).map_err(|e| rpc(&e))? {
-                        Ok((result, condition)) => {
+                        Ok((result, Grown { first: condition, new: is_unread })) => {
                             replica.note_condition(node, condition, at.elapsed());
                             let result = taken(result);
                             if let Ok(last) = result {
-                                replica.leadership.followers.follows(node, term, at);
-                                last.into_iter().for_each(|last| replica.leadership.followers.answered(node, last));
+                                let followers = &replica.leadership.followers;
+                                followers.follows(node, term, at);
+                                last.into_iter().for_each(|last| followers.answered(node, last, is_unread));
                             }
                             Ok(result)
                         }

@@ -4,6 +4,8 @@
 //! A commit needs a majority, so as many followers as that takes get each entry at once: those that would stand for
 //! election first. The others get small entries in rounds, as long as the first ones answer and the leader's own
 //! disk keeps up. A message that only carries the commit index waits a moment for an entry that carries it too.
+//!
+//! Rounds of a follower that nobody reads are skipped, up to a stride, while entries keep coming.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,17 +24,19 @@ use crate::raft_types::alias::{AppendRequest, LogEntry, LogId};
 
 /// Between two rounds of entries.
 const ROUND: Duration = Duration::from_millis(10);
+/// A follower that nobody reads gets entries, or applies them, at least this often.
+pub(super) const STRIDE: Duration = Duration::from_millis(40);
 /// A commit that no entry carries to a follower waits for one this long.
 const COMMIT_HELD_MAX: Duration = Duration::from_millis(10);
 
-/// What a leader has committed is known to each follower that it reaches after this time.
+/// What a follower is told of commits is at most this old.
 pub(crate) const KNOWN_WITHIN: Duration = ROUND.saturating_add(COMMIT_HELD_MAX);
 
 /// A follower that was silent for so long is taken to have stopped.
 const SILENT_MAX: Duration = Duration::from_secs(5);
 
 /// Followers are sent this many bytes without a wait.
-const LARGE_BYTES: usize = 64 << 10;
+pub(super) const LARGE_BYTES: usize = 64 << 10;
 
 /// A voter's place in the order in which those of a group ask for an election once they hear nothing of its leader.
 pub(super) fn turn(group: GroupId, node: NodeId, voters: &[NodeId]) -> usize {
@@ -55,6 +59,10 @@ struct Inner {
     has: BTreeMap<NodeId, LogId>,
     /// The last entry that this node has on disk.
     synced: Option<LogId>,
+    /// Since when.
+    synced_at: Option<Instant>,
+    /// Whose replicas nobody reads.
+    unread: BTreeSet<NodeId>,
     /// When what each of them answered last as a follower was sent, and the leader's term.
     heard: BTreeMap<NodeId, (u64, Moment)>,
     /// Whose disks are nearly full.
@@ -69,13 +77,21 @@ impl Followers {
         self.inner.lock().voters = others;
     }
 
-    pub(super) fn answered(&self, node: NodeId, has: LogId) {
-        self.inner.lock().has.insert(node, has);
+    /// The node has this entry on disk, and said whether anybody reads its replica.
+    pub(super) fn answered(&self, node: NodeId, has: LogId, is_unread: bool) {
+        let mut inner = self.inner.lock();
+        inner.has.insert(node, has);
+        if is_unread {
+            inner.unread.insert(node)
+        } else {
+            inner.unread.remove(&node)
+        };
     }
 
     /// This node has the entry on disk.
     pub(super) fn synced(&self, entry: LogId) {
-        self.inner.lock().synced = Some(entry);
+        let mut inner = self.inner.lock();
+        (inner.synced, inner.synced_at) = (Some(entry), Some(Instant::now()));
     }
 
     /// The node answered, as a follower of this term's leader, what was sent to it then.
@@ -136,12 +152,21 @@ impl Followers {
         let have = before.filter(|voter| inner.has.get(voter).copied() >= entry).count();
         needed > 0 && have + usize::from(inner.synced >= entry) > needed
     }
+
+    /// The leader's newest entry, if more are likely to follow it and nobody reads the replica of `node`.
+    fn newest_unread_by(&self, node: NodeId) -> Option<LogId> {
+        let inner = self.inner.lock();
+        let is_busy = inner.synced_at.is_some_and(|at| at.elapsed() < ROUND / 2);
+        inner.synced.filter(|_| is_busy && inner.unread.contains(&node))
+    }
 }
 
 /// Entries that went out.
 #[derive(Clone, Copy)]
 struct Sent {
     at: Instant,
+    /// They were gathered for so many rounds, at least one.
+    rounds: u32,
     bytes: usize,
     last: Option<LogId>,
 }
@@ -173,14 +198,7 @@ where
 
 impl<S: Stream<Item = AppendRequest> + Unpin> Pace<S> {
     async fn next(&mut self) -> Option<AppendRequest> {
-        // Entries that are rare are sent at once: there is nothing to gather.
-        if let [Some(last), Some(before)] = self.sent
-            && last.bytes < LARGE_BYTES
-            && last.at < before.at + 2 * ROUND
-            && self.followers.do_without(self.node, before.last)
-        {
-            tokio::time::sleep_until(last.at + ROUND).await;
-        }
+        let rounds = self.gather().await;
         loop {
             let request = match &self.held {
                 None => self.input.next().await,
@@ -196,7 +214,7 @@ impl<S: Stream<Item = AppendRequest> + Unpin> Pace<S> {
                 }
                 Some(request) => {
                     self.held = None;
-                    self.note(&request);
+                    self.note(&request, rounds);
                     return Some(request);
                 }
                 // openraft sends an empty probe as the last request of a stream, so the held one must still go out.
@@ -205,14 +223,37 @@ impl<S: Stream<Item = AppendRequest> + Unpin> Pace<S> {
         }
     }
 
-    fn note(&mut self, request: &AppendRequest) {
+    /// Waits while commits do without this follower; for how many rounds, at least one.
+    async fn gather(&mut self) -> u32 {
+        let mut rounds = 1;
+        // Entries that are rare are sent at once: there is nothing to gather.
+        if let [Some(last), Some(before)] = self.sent
+            && last.bytes < LARGE_BYTES * last.rounds as usize
+            && last.at < before.at + ROUND * (last.rounds + 1)
+            && self.followers.do_without(self.node, before.last)
+        {
+            tokio::time::sleep_until(last.at + ROUND).await;
+            let mut a_round_old = last.last;
+            while ROUND * rounds < STRIDE
+                && self.followers.do_without(self.node, a_round_old)
+                && let Some(newest) = self.followers.newest_unread_by(self.node)
+            {
+                (rounds, a_round_old) = (rounds + 1, Some(newest));
+                tokio::time::sleep_until(last.at + ROUND * rounds).await;
+            }
+        }
+        rounds
+    }
+
+    fn note(&mut self, request: &AppendRequest, rounds: u32) {
         let bytes = request.entries.iter().map(size).sum();
         let last = request.entries.last().map(RaftEntry::log_id);
-        self.sent = [Some(Sent { at: Instant::now(), bytes, last }), self.sent[0]];
+        self.sent = [Some(Sent { at: Instant::now(), rounds, bytes, last }), self.sent[0]];
     }
 }
 
-fn size(entry: &LogEntry) -> usize {
+/// Bytes of its commands.
+pub(super) fn size(entry: &LogEntry) -> usize {
     match &entry.payload {
         EntryPayload::Normal(batch) => batch.0.len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
@@ -220,120 +261,4 @@ fn size(entry: &LogEntry) -> usize {
 }
 
 #[cfg(test)]
-mod tests {
-    use futures_util::stream;
-    use openraft::vote::leader_id_std::CommittedLeaderId;
-
-    use super::*;
-    use crate::raft::moment::tests::after_suspension;
-    use crate::raft_types::Batch;
-    use crate::raft_types::alias::Vote;
-
-    fn id(index: u64) -> LogId {
-        LogId { leader_id: CommittedLeaderId::new(1), index }
-    }
-
-    /// One entry, sent when so much was committed.
-    fn request(index: u64, committed: u64) -> AppendRequest {
-        let entry = LogEntry { log_id: id(index), payload: EntryPayload::Normal(Batch::encode(1, &[])) };
-        let (prev_log_id, leader_commit) = (Some(id(index - 1)), Some(id(committed)));
-        AppendRequest { vote: Vote::new_committed(1, 1), prev_log_id, entries: vec![entry], leader_commit }
-    }
-
-    #[test]
-    fn a_leader_is_followed_since_a_majority_of_each_set_of_voters_got_what_it_answered() {
-        let (followers, start) = (Followers::default(), Moment::now() - Duration::from_secs(10));
-        let at = |seconds| start + Duration::from_secs(seconds);
-        let all = [BTreeSet::from([1, 2, 3])];
-        assert_eq!(followers.followed_at(1, 5, &all), None);
-        followers.follows(2, 5, at(1));
-        assert_eq!(followers.followed_at(1, 5, &all), Some(at(1)));
-        followers.follows(3, 5, at(2));
-        followers.follows(3, 5, at(0));
-        assert_eq!(followers.followed_at(1, 5, &all), Some(at(2)), "a late answer tells nothing new");
-        assert_eq!(followers.followed_at(1, 6, &all), None, "that was another term");
-        assert_eq!(followers.followed_at(1, 5, &[all[0].clone(), BTreeSet::from([1, 4])]), None, "4 said nothing");
-        assert!(followers.followed_at(1, 6, &[BTreeSet::from([1])]).is_some(), "who is alone follows itself");
-    }
-
-    #[test]
-    fn a_leader_whose_machine_was_suspended_was_followed_before_that() {
-        const HOUR: Duration = Duration::from_secs(3_600);
-        let followers = Followers::default();
-        followers.follows(2, 5, Moment::now());
-        let followed = || followers.followed_at(1, 5, &[BTreeSet::from([1, 2, 3])]).unwrap();
-        assert!(followed().elapsed() < HOUR);
-        after_suspension(HOUR, || assert!(followed().elapsed() >= HOUR));
-    }
-
-    #[test]
-    fn nothing_new_is_taken_when_too_few_have_room_for_it() {
-        let followers = Followers::default();
-        assert!(followers.has_room(false));
-        assert!(!followers.has_room(true), "who is alone needs its own disk");
-        followers.lead(1, 1, &[1, 2, 3]);
-        assert!(followers.has_room(false), "that nobody was heard yet says nothing of disks");
-        followers.follows(2, 1, Moment::now());
-        followers.follows(3, 1, Moment::now());
-        assert!(followers.has_room(true), "the two others go on if it stops");
-        followers.note_low(2, true);
-        assert!(followers.has_room(false));
-        assert!(!followers.has_room(true));
-        followers.follows(3, 2, Moment::now() - SILENT_MAX);
-        assert!(!followers.has_room(false), "the third has stopped, and the second will");
-        followers.note_low(2, false);
-        assert!(followers.has_room(false));
-        followers.note_low(4, true);
-        assert!(followers.has_room(false), "it votes no more");
-    }
-
-    #[test]
-    fn commits_wait_for_no_more_followers_than_they_need() {
-        let followers = Followers::default();
-        assert!(!followers.do_without(3, None), "nothing is known yet");
-        followers.lead(1, 1, &[1, 2, 3]);
-        assert!(!followers.do_without(3, Some(id(7))));
-        followers.answered(2, id(7));
-        assert!(!followers.do_without(3, Some(id(7))), "the leader's own disk is slow");
-        followers.synced(id(9));
-        assert!(followers.do_without(3, Some(id(7))));
-        assert!(!followers.do_without(3, Some(id(8))), "node 2 has stopped to answer");
-        followers.answered(3, id(9));
-        assert!(!followers.do_without(2, Some(id(7))), "the first does not wait for the second");
-
-        followers.lead(1, 1, &[1, 2, 3, 4, 5]);
-        followers.answered(2, id(9));
-        assert!(!followers.do_without(3, Some(id(9))));
-        assert!(followers.do_without(4, Some(id(9))));
-        followers.lead(1, 1, &[1, 2]);
-        assert!(!followers.do_without(2, Some(id(9))));
-    }
-
-    #[tokio::test]
-    async fn who_is_not_needed_gets_entries_in_rounds() {
-        let followers = Arc::new(Followers::default());
-        followers.lead(1, 1, &[1, 2, 3]);
-        followers.answered(2, id(9));
-        followers.synced(id(9));
-        let began = Instant::now();
-        let mut paced = pace(stream::iter((1..4).map(|index| request(index, index - 1))), 3, followers);
-        for index in 1..4 {
-            let sent = paced.next().await.expect("an entry");
-            assert_eq!(sent.entries[0].log_id, id(index));
-        }
-        // The first two go at once.
-        assert!(began.elapsed() >= ROUND);
-    }
-
-    #[tokio::test]
-    async fn what_only_tells_of_a_commit_is_left_out_if_an_entry_comes_and_else_sent() {
-        let told = |committed| AppendRequest { entries: Vec::new(), ..request(9, committed) };
-        let input = stream::iter([request(1, 0), told(1), request(2, 1), told(2)]).chain(stream::pending());
-        let mut paced = pace(input, 2, Arc::default());
-        let mut next = async || {
-            let sent = paced.next().await.expect("a request");
-            (sent.entries.len(), sent.leader_commit)
-        };
-        assert_eq!([next().await, next().await, next().await], [(1, Some(id(0))), (1, Some(id(1))), (0, Some(id(2)))]);
-    }
-}
+pub(super) mod tests;

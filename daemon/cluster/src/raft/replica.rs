@@ -24,6 +24,7 @@ use super::health::Health;
 use super::leader::KnownLeader;
 use super::lease::Leadership;
 use super::maintenance::Usage;
+use super::strides::LastRead;
 use super::timer::Timer;
 use crate::disk_space::DiskSpace;
 use crate::events::Feed;
@@ -64,6 +65,7 @@ pub struct Replica {
     pub(super) usage: Usage,
     pub(super) digests: Digests,
     pub(super) health: Health,
+    pub(super) last_read: LastRead,
     /// Index of the last applied entry.
     applied: watch::Sender<u64>,
     /// The rules that the replica goes by; see [`bravo_model::rules`].
@@ -109,6 +111,7 @@ impl Replica {
             usage: Usage::default(),
             digests: Digests::default(),
             health: Health::default(),
+            last_read: LastRead::default(),
             applied: watch::channel(0).0,
             rules: AtomicU32::new(rules::OLDEST),
             stopped: AtomicBool::new(false),
@@ -197,13 +200,19 @@ impl Replica {
 
     /// Tells of each entry that is applied here.
     pub fn watch_applied(&self) -> watch::Receiver<u64> {
+        self.keep_current();
         self.applied.subscribe()
+    }
+
+    /// Whether anybody here waits for entries to be applied.
+    pub(super) fn is_watched(&self) -> bool {
+        self.applied.receiver_count() > 0
     }
 
     /// Waits until the entry at `index` is applied here.
     pub async fn wait_applied(&self, index: u64) {
         // The sender lives as long as `self`.
-        let _ = self.applied.subscribe().wait_for(|applied| *applied >= index).await;
+        let _ = self.watch_applied().wait_for(|applied| *applied >= index).await;
     }
 
     /// Index of the last applied entry.

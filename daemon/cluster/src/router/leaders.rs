@@ -134,6 +134,7 @@ impl Cluster {
     /// Queries this node's own replica as it is.
     pub async fn read_stale<Q: Query>(&self, group: GroupId, query: Q) -> Result<Q::Answer, Refusal> {
         let here = self.group(group).ok_or_else(|| no_group(group))?;
+        here.replica.keep_current();
         answer_to::<Q>(query::answer(&here.replica, &query.into()).await?)
     }
 

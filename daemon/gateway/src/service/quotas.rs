@@ -143,6 +143,7 @@ pub(crate) fn settle<T>(app: &App, charged: Charged, answer: Result<T, Refusal>)
 
 /// What a project has, as this node's replicas count it.
 fn usage(app: &App, project: &Name) -> Usage {
+    app.cluster.keep_current();
     let groups = app.cluster.job_groups();
     groups.map(|group| query::usage(&group.replica, project)).fold(Usage::default(), Usage::plus)
 }

@@ -21,7 +21,7 @@ pub(crate) async fn read<Q: Query>(
     freshness: Freshness,
 ) -> Result<Q::Answer, Refusal> {
     if let Freshness::Stale { max_ms } = freshness
-        && app.cluster.staleness_ms(group) <= max_ms.unwrap_or(app.limits.max_staleness_ms)
+        && app.cluster.may_read_here(group, max_ms.unwrap_or(app.limits.max_staleness_ms))
     {
         return app.cluster.read_stale(group, query).await;
     }
@@ -69,7 +69,7 @@ pub(crate) async fn own_replica<'a>(
 ) -> Result<&'a Replica, Refusal> {
     let here = app.cluster.group(group).ok_or_else(|| Refusal::new(Code::NotFound, "there is no such partition"))?;
     let is_fresh = matches!(freshness, Freshness::Stale { max_ms }
-        if app.cluster.staleness_ms(group) <= max_ms.unwrap_or(app.limits.max_staleness_ms));
+        if app.cluster.may_read_here(group, max_ms.unwrap_or(app.limits.max_staleness_ms)));
     if !is_fresh {
         let index = app.cluster.read(group, queries::Applied, call.deadline).await?;
         let late = |_| Refusal::retry_after(Code::DeadlineExceeded, "this node is behind the leader", 1_000);

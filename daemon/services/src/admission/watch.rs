@@ -166,6 +166,9 @@ impl Watch {
             let per_ms = queue.lock().control.offered_per_ms();
             offered.push((name, per_ms));
         }
+        if shut > 0.0 {
+            self.cluster.keep_current();
+        }
         self.admission.offer(offered);
         self.compare();
         let node = self.node();

@@ -139,6 +139,7 @@ impl<'a> Watch<'a> {
     fn count(&self, groups: &[&'a Group], ready_min: u64) -> Counted<'a> {
         let (mut counted, mut stock, mut all_ready) = (Counted::default(), Vec::new(), 0u64);
         for group in groups {
+            group.replica.keep_current();
             let (rows, now) = (group.replica.state.read(), group.replica.clock.now());
             let before = stock.len();
             for (place, lease) in self.leases.iter().enumerate() {

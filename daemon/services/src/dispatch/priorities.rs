@@ -72,6 +72,7 @@ impl ByPriority {
 pub(super) fn before_limits(cluster: &Cluster, queue: &Name) -> Option<Vec<Ready>> {
     let open = view::open_by_priority::<StateStore>(queue);
     differing(cluster.job_groups().map(|group| (group.replica.partition, open(&group.replica.state.read()))))
+        .inspect(|_| cluster.keep_current())
 }
 
 /// The partitions that have jobs, if there are several, and several priorities among them.

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bravo_cluster::Cluster;
 use bravo_common::ids::partition_group;
-use bravo_model::{Name, view};
+use bravo_model::{Name, limits, view};
 
 use super::priorities::top;
 use super::shares::Shares;
@@ -37,5 +37,9 @@ impl Rank {
 pub(super) fn next_priority(cluster: &Cluster, queue: &Name, partition: u16) -> usize {
     let Some(group) = cluster.group(partition_group(partition)) else { return 0 };
     let ready = view::ready_by_priority(&*group.replica.state.read(), queue, group.replica.clock.now());
-    top(&ready).unwrap_or_default()
+    let priority = top(&ready);
+    if priority.is_some_and(|priority| priority != usize::from(limits::PRIORITY_DEFAULT)) {
+        cluster.keep_current();
+    }
+    priority.unwrap_or_default()
 }

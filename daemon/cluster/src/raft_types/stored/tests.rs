@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use bravo_model::grown::Grown;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use serde::Serialize;
@@ -12,6 +13,7 @@ use super::messages::{appended, taken};
 use super::*;
 use crate::protocol::{Append, AppendAnswer, Condition, Control, ControlAnswer, SnapshotHead, SnapshotStart};
 use crate::raft_types::Batch;
+use crate::transport::{pack, unpack};
 
 const MEMBERS: &str = r#"{"configs":[[1,2],[2,300]],"nodes":{"1":{"peer":"n1:1","public":"n1:2"},"2":{"peer":"n2:1","public":"n2:2"},"4":{"peer":"n4:1","public":"n4:2"},"300":{"peer":"n300:1","public":"n300:2"}}}"#;
 const MEMBERS_SENT: &str = "020201020202ac020401046e313a31046e313a3202046e323a31046e323a3204046e343a31046e343a32ac02066e\
@@ -110,7 +112,11 @@ fn answers_have_the_bytes_of_the_first_release() {
         assert_eq!(taken(appended(result.clone())), result);
         is_sent_as(ControlAnswer::Append(appended(result), condition), hex);
     }
-    is_sent_as(AppendAnswer::Ok((Ok(None), condition)), "000000e80701");
+    is_sent_as(AppendAnswer::Ok((Ok(None), condition.into())), "000000e80701");
+    // Nodes of that release read a condition, and nothing behind it.
+    let unread = pack(&AppendAnswer::Ok((Ok(None), Grown { first: condition, new: true }))).unwrap();
+    is_sent_as(unpack::<Result<(messages::AppendResult, Condition), String>>(&unread).unwrap(), "000000e80701");
+    assert!(unpack::<AppendAnswer>(&unread).unwrap().unwrap().1.new);
 }
 
 #[test]
