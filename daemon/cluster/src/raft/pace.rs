@@ -20,12 +20,15 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::moment::Moment;
+use super::voters::CATCH_UP_ENTRIES;
 use crate::raft_types::alias::{AppendRequest, LogEntry, LogId};
 
 /// Between two rounds of entries.
 const ROUND: Duration = Duration::from_millis(10);
 /// A follower that nobody reads gets entries, or applies them, at least this often.
 pub(super) const STRIDE: Duration = Duration::from_millis(40);
+/// A stride ends with the round in which it gets so many entries, so that its follower still counts as caught up.
+const STRIDE_ENTRIES: u64 = CATCH_UP_ENTRIES / 2;
 /// A commit that no entry carries to a follower waits for one this long.
 const COMMIT_HELD_MAX: Duration = Duration::from_millis(10);
 
@@ -237,6 +240,7 @@ impl<S: Stream<Item = AppendRequest> + Unpin> Pace<S> {
             while ROUND * rounds < STRIDE
                 && self.followers.do_without(self.node, a_round_old)
                 && let Some(newest) = self.followers.newest_unread_by(self.node)
+                && last.last.is_some_and(|sent| newest.index < sent.index + STRIDE_ENTRIES)
             {
                 (rounds, a_round_old) = (rounds + 1, Some(newest));
                 tokio::time::sleep_until(last.at + ROUND * rounds).await;

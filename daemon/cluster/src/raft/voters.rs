@@ -19,7 +19,7 @@ const META_VOTERS_MAX: usize = 7;
 /// How long a group may take to bring a new member up to date.
 pub(crate) const CATCH_UP_MAX: Duration = Duration::from_secs(120);
 /// Entries that a follower may miss and still count as caught up.
-const CATCH_UP_ENTRIES: u64 = 64;
+pub(super) const CATCH_UP_ENTRIES: u64 = 64;
 /// For at least so long a voter is counted on that answers no heartbeat.
 const ALIVE_WITHIN_MIN: Duration = Duration::from_secs(1);
 /// Pause between two looks at how far a node is.

@@ -146,3 +146,15 @@ async fn a_stride_ends_early_when_the_leader_writes_no_more_or_the_first_followe
     assert_eq!(rounds_if(|followers, _| followers.answered(2, id(4), false)).await, 1);
     assert_eq!(rounds_if(|followers, _| followers.answered(2, id(8), false)).await, 2);
 }
+
+#[tokio::test]
+async fn a_stride_ends_before_its_follower_would_count_as_behind() {
+    let rounds_with = |entries: u64| {
+        rounds_if(move |followers, _| {
+            followers.answered(2, id(5 + entries), false);
+            followers.inner.lock().synced = Some(id(5 + entries));
+        })
+    };
+    assert_eq!(ROUND * rounds_with(STRIDE_ENTRIES - 1).await, STRIDE);
+    assert_eq!(rounds_with(STRIDE_ENTRIES).await, 1);
+}
