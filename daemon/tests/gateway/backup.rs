@@ -311,7 +311,9 @@ async fn a_cluster_that_was_restored_paused_does_nothing_by_itself_until_it_is_t
 
     let resumed = call_at(nodes[1], Method::POST, "/api/v1/cluster/resume", &[], "").await;
     assert_eq!(resumed.status, StatusCode::NO_CONTENT);
+    for node in nodes.iter().rev() {
+        assert_eq!(get(*node, "/api/v1/cluster").await.ok()["paused"], false);
+    }
     assert_eq!(lease(nodes[0], "mail").await.0, id);
     lease(nodes[2], "ticks").await;
-    assert_eq!(get(nodes[1], "/api/v1/cluster").await.ok()["paused"], false);
 }

@@ -18,6 +18,7 @@ use crate::call::Call;
 use crate::incoming;
 use crate::paths;
 use crate::problem::{self, Answered};
+use crate::service::spread::spread_everything;
 
 /// Take a backup. It is whole if the answer ends in good order. One that breaks off behind its last byte lacks nothing but
 /// artifacts that no node could read.
@@ -49,5 +50,7 @@ pub(super) async fn take(State(app): State<Arc<App>>, call: Call, Asked(query): 
 pub(super) async fn restore(State(app): State<Arc<App>>, Asked(query): Asked<RestoreQuery>, body: Body) -> Answered {
     // The caller is not checked again: the restore itself may replace its key.
     let body = body.into_data_stream().map(|part| part.map_err(|error| incoming::refusal(&error)));
-    problem::ok(&app.backups.restore(query.paused == Some(true), body).await?)
+    let restored = app.backups.restore(query.paused == Some(true), body).await?;
+    spread_everything(&app).await;
+    problem::ok(&restored)
 }

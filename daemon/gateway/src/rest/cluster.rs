@@ -19,6 +19,7 @@ use crate::body::Taken;
 use crate::call::Call;
 use crate::paths;
 use crate::problem::{self, Answered};
+use crate::service::spread::spread_everything;
 use crate::service::{cluster, digest, workers};
 
 /// The cluster as this node knows it.
@@ -99,6 +100,7 @@ pub(super) async fn upgrade(State(app): State<Arc<App>>, call: Call) -> Answered
 )]
 pub(super) async fn resume(State(app): State<Arc<App>>) -> Answered {
     app.backups.resume().await?;
+    spread_everything(&app).await;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -1,13 +1,13 @@
-//! After a write to meta: waits until all nodes know of it, so that the next call obeys it wherever it goes.
+//! After a write that every node goes by: waits until all nodes know of it, so that the next call obeys it wherever it goes.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bravo_cluster::CallError;
-use bravo_cluster::protocol::{Query, QueryLeader};
+use bravo_cluster::protocol::{Query, QueryLeader, queries};
 use bravo_cluster::router::answer_to;
 use bravo_cluster::transport::TransportError;
-use bravo_common::ids::META_GROUP;
+use bravo_common::ids::{GroupId, META_GROUP};
 use futures_util::future::join_all;
 
 use crate::app::App;
@@ -31,19 +31,37 @@ const SPREAD_SURELY: Patience = Patience { lagging: Duration::from_secs(2), unre
 
 /// Asks each node's own replica of meta until its answer shows the write.
 pub(crate) async fn spread<Q: Query>(app: &Arc<App>, query: Q, shows: impl Fn(&Q::Answer) -> bool) {
-    within(app, SPREAD, query, shows).await;
+    within(app, SPREAD, META_GROUP, query, shows).await;
 }
 
 /// The same for what takes a right away: a node that lags or does not answer is waited for longer. One that has not shown
 /// the write by then may obey what was before for as long as the door lets it, which is ten seconds without word of the
 /// cluster.
 pub(crate) async fn spread_surely<Q: Query>(app: &Arc<App>, query: Q, shows: impl Fn(&Q::Answer) -> bool) {
-    within(app, SPREAD_SURELY, query, shows).await;
+    within(app, SPREAD_SURELY, META_GROUP, query, shows).await;
 }
 
-async fn within<Q: Query>(app: &Arc<App>, patience: Patience, query: Q, shows: impl Fn(&Q::Answer) -> bool) {
+/// Waits as patiently until each node has applied what was committed so far, in all groups.
+pub(crate) async fn spread_everything(app: &Arc<App>) {
+    let deadline = Instant::now() + SPREAD_SURELY.lagging;
+    let ids: Vec<GroupId> = app.cluster.groups().iter().map(|group| group.replica.group).collect();
+    let groups = ids.into_iter().map(|group| async move {
+        if let Ok(index) = app.cluster.read(group, queries::Applied, deadline).await {
+            within(app, SPREAD_SURELY, group, queries::Applied, |applied| *applied >= index).await;
+        }
+    });
+    join_all(groups).await;
+}
+
+async fn within<Q: Query>(
+    app: &Arc<App>,
+    patience: Patience,
+    group: GroupId,
+    query: Q,
+    shows: impl Fn(&Q::Answer) -> bool,
+) {
     let began = Instant::now();
-    let call = QueryLeader { group: META_GROUP, query: query.into(), is_linearizable: false };
+    let call = QueryLeader { group, query: query.into(), is_linearizable: false };
     let nodes = app.cluster.members().into_keys().map(|node| {
         let (call, shows) = (call.clone(), &shows);
         async move {
