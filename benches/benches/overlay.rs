@@ -53,6 +53,19 @@ fn benches(c: &mut Criterion) {
             black_box(store.spilled_rows())
         });
     });
+    group.bench_function("digest 20,000 rows", |b| b.iter(|| hot.freeze().digest()));
+    let options = StateOptions { memory_bytes_max: 1, spill_order: vec![SpillTable::last(TAG)], ..Default::default() };
+    let mut cold = StateStore::new(engine(4), options);
+    (0..ROWS).for_each(|n| cold.put(key(n << 32), Value::new()));
+    while cold.maintain().more {}
+    group.bench_function("put and delete 20,000 rows between spilled ones", |b| {
+        b.iter(|| {
+            for key in (0..ROWS).map(|n| key((n << 32) + 1)) {
+                cold.put(key, Value::new());
+                cold.delete(&key);
+            }
+        });
+    });
     group.finish();
 }
 

@@ -16,7 +16,7 @@ use super::name::SnapshotName;
 use super::piece::Piece;
 use super::record::{Bundled, Line, Record};
 use super::source::Source;
-use crate::state::Frozen;
+use crate::state::{Frozen, weight_of};
 
 /// A file of which more is in use is not copied to make files fewer.
 const MERGED_BYTES_MAX: u64 = 48 << 20;
@@ -36,6 +36,8 @@ pub(super) struct Draft {
     placed: Vec<Placed>,
     /// Cold pieces behind those, which may become bundles.
     cold: Vec<Piece>,
+    /// What the rows that were written take in memory.
+    pub(super) weight: u64,
 }
 
 /// What becomes a line of the index.
@@ -51,7 +53,7 @@ enum Placed {
 impl Draft {
     pub(super) fn new(mut frames: Frames, version: u32, meta: &[u8]) -> Result<Self, SnapshotError> {
         frames.put(&format::header(version, meta))?;
-        Ok(Self { frames, version, meta: meta.into(), placed: Vec::new(), cold: Vec::new() })
+        Ok(Self { frames, version, meta: meta.into(), placed: Vec::new(), cold: Vec::new(), weight: 0 })
     }
 
     /// Writes the rows with `from <= key`, and `key < to` if there is such an end.
@@ -66,6 +68,7 @@ impl Draft {
                 return true;
             }
             rows.push(key, value);
+            self.weight += weight_of(value);
             if rows.fills(2) {
                 outcome = self.write_piece(&mut full);
             }
@@ -122,8 +125,8 @@ impl Draft {
     }
 
     /// Its pieces, without making a snapshot of them. The file loses its name, and is gone with the last piece in it.
-    pub(super) fn into_pieces(self, name: SnapshotName) -> Result<Vec<Piece>, SnapshotError> {
-        let own = Source::open(&self.frames.temp.path, name)?;
+    pub(super) fn into_pieces(mut self, name: SnapshotName) -> Result<Vec<Piece>, SnapshotError> {
+        let own = Source::open(&self.frames.flushed()?.path, name)?;
         let mut pieces = Vec::with_capacity(self.placed.len());
         for placed in self.placed {
             match placed {
@@ -154,7 +157,7 @@ impl Draft {
         } else {
             self.write_ending(lines.iter().map(|(record, _)| record))?;
         }
-        let own = self.frames.temp.publish(name, &kept.keys().copied().collect::<BTreeSet<_>>())?;
+        let own = self.frames.flushed()?.publish(name, &kept.keys().copied().collect::<BTreeSet<_>>())?;
         let pieces = lines.into_iter().map(|line| Piece::of_line(line, |file| file::source_of(&own, file, &mut kept)));
         let pieces = pieces.collect::<Result<_, _>>()?;
         Ok(SnapshotFile::of_pieces(own, self.meta, pieces))

@@ -17,11 +17,15 @@ const PIECE_BYTES: usize = 128 << 10;
 const PIECE_ROWS: u64 = 2_048;
 /// Snapshots are written far more often than they are read; level 1 keeps them cheap.
 const ZSTD_LEVEL: i32 = 1;
+/// Frames are written so many bytes at a time, since one may have only some hundred.
+const WRITE_BYTES: usize = 64 << 10;
 
 /// A file that frames are added to.
 pub(super) struct Frames {
-    pub(super) temp: Temp,
-    /// Bytes written so far.
+    temp: Temp,
+    /// The end of the file, not written yet.
+    buffer: Vec<u8>,
+    /// Bytes so far, with those.
     pub(super) bytes: u64,
     /// How many there may be.
     pub(super) room: Room,
@@ -31,7 +35,7 @@ pub(super) struct Frames {
 impl Frames {
     pub(super) fn new(temp: Temp, room: Room) -> Result<Self, SnapshotError> {
         let encoder = zstd::bulk::Compressor::new(ZSTD_LEVEL).map_err(SnapshotError::io("write", &temp.path))?;
-        Ok(Self { temp, bytes: 0, room, encoder })
+        Ok(Self { temp, buffer: Vec::new(), bytes: 0, room, encoder })
     }
 
     /// Takes the rows, if there are any, and writes them as a frame.
@@ -54,12 +58,23 @@ impl Frames {
     }
 
     pub(super) fn put(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
-        if !self.room.has(&self.temp.path, self.bytes, bytes.len() as u64)? {
+        let unwritten = self.buffer.len() as u64;
+        if !self.room.has(&self.temp.path, self.bytes - unwritten, unwritten + bytes.len() as u64)? {
             return Err(self.failed(ErrorKind::StorageFull.into()));
         }
-        self.temp.file.write_all(bytes).map_err(|error| self.failed(error))?;
+        self.buffer.extend_from_slice(bytes);
         self.bytes += bytes.len() as u64;
+        if self.buffer.len() >= WRITE_BYTES {
+            self.flushed()?;
+        }
         Ok(())
+    }
+
+    /// The file, with all that was put.
+    pub(super) fn flushed(&mut self) -> Result<&Temp, SnapshotError> {
+        self.temp.file.write_all(&self.buffer).map_err(|error| self.failed(error))?;
+        self.buffer.clear();
+        Ok(&self.temp)
     }
 
     /// The error that says that this file could not be written.

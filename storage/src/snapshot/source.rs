@@ -58,6 +58,9 @@ fn uninterrupted<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
 impl Read for Extent {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let room = buffer.len().min(usize::try_from(self.bytes).unwrap_or(usize::MAX));
+        if room == 0 {
+            return Ok(0);
+        }
         let read = uninterrupted(|| self.source.file.read_at(&mut buffer[..room], self.offset))?;
         self.offset += read as u64;
         self.bytes -= read as u64;

@@ -148,6 +148,14 @@ impl Unfinished {
         }
     }
 
+    /// What the rows that it wrote take in memory.
+    pub fn weight(&self) -> u64 {
+        match &self.0 {
+            Stage::Same(_) => 0,
+            Stage::Draft(_, draft) => draft.weight,
+        }
+    }
+
     /// Makes it durable, and the newest one. Blocks.
     pub fn finish(self) -> Result<SnapshotFile, SnapshotError> {
         match self.0 {

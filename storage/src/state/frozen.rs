@@ -11,6 +11,9 @@ use super::merge::Sources;
 use super::page_index::PageIndex;
 use super::reader::PageReader;
 
+/// BLAKE3 hashes many KiB side by side, but only if it is given them together.
+const HASHED_AT_ONCE: usize = 32 << 10;
+
 /// All rows as they were when [`super::StateStore::freeze`] was called. Cheap to clone, and readable
 /// on any thread. While one is held nothing is spilled, so a reader that takes long
 /// [detaches](crate::snapshot::Base::detach) it.
@@ -104,18 +107,22 @@ impl Frozen {
 
     /// The same of the rows from `from` on, until they are `bytes` or more.
     pub fn digest_from(&self, from: &Key, bytes: u64) -> Result<Digested, EngineError> {
-        let (mut hasher, mut next) = (blake3::Hasher::new(), None);
+        let (mut hasher, mut rows, mut next) = (blake3::Hasher::new(), Vec::new(), None);
         self.for_each_in(from, None, &mut |key, value| {
-            if hasher.count() >= bytes {
+            if hasher.count() + rows.len() as u64 >= bytes {
                 next = Some(*key);
                 return false;
             }
-            hasher.update(&[key.as_slice().len() as u8]);
-            hasher.update(key.as_slice());
-            hasher.update(&(value.len() as u32).to_le_bytes());
-            hasher.update(value);
+            rows.push(key.as_slice().len() as u8);
+            rows.extend_from_slice(key.as_slice());
+            rows.extend_from_slice(&(value.len() as u32).to_le_bytes());
+            rows.extend_from_slice(value);
+            if rows.len() >= HASHED_AT_ONCE {
+                hasher.update(rows.drain(..rows.len() - rows.len() % HASHED_AT_ONCE).as_slice());
+            }
             true
         })?;
+        hasher.update(&rows);
         Ok(Digested { hash: hasher.finalize().into(), bytes: hasher.count(), next })
     }
 

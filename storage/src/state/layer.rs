@@ -31,7 +31,7 @@ impl Default for Layer {
 }
 
 /// What one row weighs in memory.
-pub(super) fn weight_of(value: &Value) -> u64 {
+pub(crate) fn weight_of(value: &Value) -> u64 {
     ROW_OVERHEAD + value.len() as u64
 }
 
@@ -44,13 +44,14 @@ impl Layer {
         self.tables[usize::from(key.tag())].as_ref()?.get(key)
     }
 
-    pub(super) fn put(&mut self, key: Key, slot: Slot) {
+    /// Answers whether the key is new here.
+    pub(super) fn put(&mut self, key: Key, slot: Slot) -> bool {
         let table = usize::from(key.tag());
         self.lowest = self.lowest.min(table);
         self.bytes += weight(&slot);
-        if let Some(old) = self.tables[table].get_or_insert_default().insert(key, slot) {
-            self.bytes -= weight(&old);
-        }
+        let Some(old) = self.tables[table].get_or_insert_default().insert(key, slot) else { return true };
+        self.bytes -= weight(&old);
+        false
     }
 
     pub(super) fn remove(&mut self, key: &Key) -> Option<Slot> {
@@ -119,7 +120,7 @@ mod tests {
     fn rows_of_all_tables_are_in_one_order() {
         let keys = [&[][..], &[3], &[3, 0], &[3, 7], &[4], &[200, 1], &[255]].map(Key::new);
         let mut layer = Layer::default();
-        keys.iter().rev().for_each(|key| layer.put(*key, Some(Value::new())));
+        keys.iter().rev().for_each(|key| assert!(layer.put(*key, Some(Value::new()))));
         let range = |from: usize, to: Option<usize>| -> Vec<Key> {
             layer.range(&keys[from], to.map(|to| &keys[to])).map(|(key, _)| *key).collect()
         };

@@ -42,6 +42,7 @@ impl StateStore {
     /// Beyond the budget by more than a quarter, as while a log is replayed and nobody calls [`StateStore::maintain`], others
     /// are spilled too, until it holds no more than `before`.
     pub fn give_back(&mut self, before: u64) {
+        self.growth.note(before, self.bytes());
         self.keep_pace(before);
         let crowded = self.options.memory_bytes_max.saturating_add(self.options.memory_bytes_max / 4);
         while self.bytes() > before.max(crowded) {

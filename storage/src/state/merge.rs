@@ -45,6 +45,14 @@ impl Sources<'_> {
         let mut layers: Vec<_> = self.layers.iter().map(|layer| layer.range(from, to).peekable()).collect();
         let mut pages = PageRows::new(self, from, to)?;
         loop {
+            // Most rows of a snapshot need no merging.
+            while let [only] = layers.as_mut_slice()
+                && let Some((key, slot)) = only.next_if(|(key, _)| pages.key.as_ref().is_none_or(|next| *key < next))
+            {
+                if !visit(key, slot.as_ref()) {
+                    return Ok(());
+                }
+            }
             let in_layers = layers.iter_mut().filter_map(|layer| layer.peek().map(|(key, _)| **key)).min();
             let in_pages = pages.key;
             let Some(key) = [in_layers, in_pages].into_iter().flatten().min() else { return Ok(()) };

@@ -4,7 +4,7 @@
 //! engine. Neighbouring keys share most of their bytes, so that few bytes per row are kept.
 
 use std::cmp::Ordering;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 
 use bravo_model::Key;
 
@@ -81,9 +81,9 @@ impl PageKeys {
             Ordering::Greater => return Err(self.len()),
             Ordering::Equal => {}
         }
+        let wanted = &bytes[prefix.len()..];
         match &self.form {
             Form::Plain(width) => {
-                let wanted = &bytes[prefix.len()..];
                 let (mut low, mut high) = (0, self.count);
                 while low < high {
                     let middle = (low + high) / 2;
@@ -96,24 +96,10 @@ impl PageKeys {
                 Err(low)
             }
             Form::Front(starts) => {
-                let whole = |block: usize| self.key(block * RESTART);
-                let (mut low, mut high) = (0, starts.len());
-                while low < high {
-                    let middle = (low + high) / 2;
-                    if whole(middle) <= *key { low = middle + 1 } else { high = middle }
-                }
-                let Some(block) = low.checked_sub(1) else { return Err(0) };
-                let mut rest = &self.tails[starts[block] as usize..];
-                let mut found = Building::new(&self.prefix);
-                for position in block * RESTART..self.count.min((block + 1) * RESTART) {
-                    rest = found.read(rest);
-                    match found.key().cmp(key) {
-                        Ordering::Equal => return Ok(position),
-                        Ordering::Less => {}
-                        Ordering::Greater => return Err(position),
-                    }
-                }
-                Err(self.count.min((block + 1) * RESTART))
+                let above = starts.partition_point(|start| parts(&self.tails[*start as usize..]).1 <= wanted);
+                let Some(block) = above.checked_sub(1) else { return Err(0) };
+                let positions = block * RESTART..self.count.min(above * RESTART);
+                find_in_block(&self.tails[starts[block] as usize..], positions, wanted)
             }
         }
     }
@@ -187,14 +173,39 @@ impl Building {
 
     /// Goes on to the next key of a block; answers what follows it.
     fn read<'a>(&mut self, tails: &'a [u8]) -> &'a [u8] {
-        let (kept, len) = (tails[0] as usize, tails[1] as usize);
-        self.set(kept, &tails[2..2 + len]);
-        &tails[2 + len..]
+        let (kept, own, rest) = parts(tails);
+        self.set(kept, own);
+        rest
     }
 
     fn key(&self) -> Key {
         Key::new(&self.bytes[..self.len])
     }
+}
+
+/// Of the first tail: how many bytes it shares with the one before, and its own ones. Then the other tails.
+fn parts(tails: &[u8]) -> (usize, &[u8], &[u8]) {
+    let (own, rest) = tails[2..].split_at(usize::from(tails[1]));
+    (usize::from(tails[0]), own, rest)
+}
+
+/// Searches the tails of one block without putting them together.
+fn find_in_block(mut tails: &[u8], positions: Range<usize>, wanted: &[u8]) -> Result<usize, usize> {
+    // What `wanted` shares with the tail before, which is lower. One that keeps more of that tail is lower too.
+    let mut shared = 0;
+    for position in positions.clone() {
+        let (kept, own, rest) = parts(tails);
+        if kept <= shared {
+            shared = kept + common_prefix(own, &wanted[kept..]);
+            match own.get(shared - kept).cmp(&wanted.get(shared)) {
+                Ordering::Less => {}
+                Ordering::Equal => return Ok(position),
+                Ordering::Greater => return Err(position),
+            }
+        }
+        tails = rest;
+    }
+    Err(positions.end)
 }
 
 fn common_prefix(one: &[u8], other: &[u8]) -> usize {
@@ -203,6 +214,11 @@ fn common_prefix(one: &[u8], other: &[u8]) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use rand::rngs::StdRng;
+    use rand::{Rng, SeedableRng};
+
     use super::*;
 
     #[test]
@@ -226,6 +242,19 @@ mod tests {
             let mut walk = Walk::new(&packed);
             for position in (0..keys.len()).chain((0..keys.len()).step_by(3)).chain((0..keys.len()).rev()) {
                 assert_eq!(walk.key(position), keys[position]);
+            }
+        }
+    }
+
+    #[test]
+    fn keys_that_share_much_are_found_as_in_a_sorted_list() {
+        let mut rng = StdRng::seed_from_u64(1);
+        let mut key = || Key::new(&(0..rng.random_range(0..8)).map(|_| rng.random_range(0..3)).collect::<Vec<u8>>());
+        for count in 1..200 {
+            let keys = Vec::from_iter((0..count).map(|_| key()).collect::<BTreeSet<_>>());
+            let packed = PageKeys::new(&keys);
+            for probe in (0..200).map(|_| key()) {
+                assert_eq!(packed.find(&probe), keys.binary_search(&probe), "{keys:?} {probe:?}");
             }
         }
     }

@@ -10,6 +10,7 @@ use super::changes::Changes;
 use super::engine::{Engine, EngineError};
 use super::frozen::Frozen;
 use super::gaps::{Gaps, VisitSlots};
+use super::growth::Growth;
 use super::layer::{Layer, Slot};
 use super::merge::Sources;
 use super::options::StateOptions;
@@ -48,6 +49,7 @@ pub struct StateStore {
     /// Where rows were written or removed since the last snapshots.
     pub(super) changes: Changes,
     pub(super) newest: Option<Newest>,
+    pub(super) growth: Growth,
 }
 
 impl StateStore {
@@ -78,6 +80,7 @@ impl StateStore {
             applied: 0,
             changes: Changes::default(),
             newest: None,
+            growth: Growth::default(),
         }
     }
 
@@ -254,8 +257,7 @@ impl Txn for StateStore {
         if let Some(draining) = &mut self.draining {
             draining.remove(&key);
         }
-        self.active.put(key, Some(value));
-        if self.frozen.is_empty() {
+        if self.active.put(key, Some(value)) && self.frozen.is_empty() {
             self.kill(&key);
         }
     }
@@ -266,8 +268,9 @@ impl Txn for StateStore {
             draining.remove(key);
         }
         if self.frozen.is_empty() {
-            self.active.remove(key);
-            self.kill(key);
+            if self.active.remove(key).is_none() {
+                self.kill(key);
+            }
         } else if self.is_below(key) {
             self.active.put(*key, None);
         } else {

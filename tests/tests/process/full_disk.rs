@@ -137,8 +137,8 @@ async fn a_node_whose_working_copy_has_no_room_ends_with_the_reason_and_comes_ba
     let folder = tempfile::Builder::new().prefix("bravo-copy-").tempdir().unwrap();
     let data: Vec<_> = (1..=3).map(|id| folder.path().join(format!("data-{id}"))).collect();
     let disk = SmallDisk::new(data[2].join("state"), 16).unwrap();
-    // Of the table [storage], with which the file ends.
-    let config = "memory_bytes_max = 16_777_216\n".into();
+    // Of the table [storage], with which the file ends. Rows need the working copy only while no snapshot has them.
+    let config = "memory_bytes_max = 16_777_216\n[raft]\nsnapshot_log_bytes_max = 4_294_967_296\n".into();
     let mut procs = Procs::start(Options { data, config, ..Options::default() }).await.unwrap();
     let mut calls = 0;
     let status = loop {

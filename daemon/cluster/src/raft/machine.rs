@@ -256,7 +256,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         self.replica.usage.snapshot_begins();
         SnapshotBuilder {
-            frozen: Some(self.replica.state.write().freeze()),
+            frozen: Some(self.replica.state.write().freeze_for_snapshot()),
             base: self.newest.lock().clone(),
             meta: SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() },
             replica: self.replica.clone(),
@@ -302,6 +302,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             let first_keys = begun.first_keys();
             replica.state.write().divide(first_keys.into_iter(), &frozen);
             drop(frozen);
+            replica.state.write().snapshot_wrote(begun.weight());
             begun.finish()
         });
         let file = match (written.await.map_err(io::Error::other)?, self.base.take()) {

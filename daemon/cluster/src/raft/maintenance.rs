@@ -102,11 +102,9 @@ impl Group {
         }
         // On a nearly full disk any snapshot helps: it lets old entries go.
         let least = if self.replica.disk_space.is_low() { 0 } else { *self.snapshot_log_bytes.start() };
-        let is_due = is_snapshot_due(
-            self.replica.usage.replay(),
-            self.replica.bytes(),
-            &(least..=*self.snapshot_log_bytes.end()),
-        );
+        // A store that wants one still waits for the least log, which followers that lag may need.
+        let most = if self.replica.state.read().wants_snapshot() { least } else { *self.snapshot_log_bytes.end() };
+        let is_due = is_snapshot_due(self.replica.usage.replay(), self.replica.bytes(), &(least..=most));
         !is_due || self.raft.trigger().snapshot().await.is_ok()
     }
 }

@@ -15,8 +15,8 @@ section! {
         /// Longest such silence. Each voter draws its own from a part of the span between the two.
         election_timeout_max_ms: u64 = 950, int(60, 120_000);
         /// Log bytes of a group since its last snapshot after which it makes a new one: what a node that was
-        /// killed applies again when it starts. A group whose state in memory is smaller makes one earlier, and so
-        /// does one whose log would take more than five seconds to apply again.
+        /// killed applies again when it starts. A group whose state in memory is smaller makes one earlier. So
+        /// does one that is outgrowing its memory, or whose log would take more than five seconds to apply again.
         snapshot_log_bytes_max: u64 = 64 * MIB, int(MIB, 64 * GIB);
         /// Jobs (or acks, nacks, extends, leases) that one log entry may carry. A single call with
         /// more goes alone.

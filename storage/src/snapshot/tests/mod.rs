@@ -1,5 +1,6 @@
 mod bundles;
 mod detached;
 mod files;
+mod growth;
 mod node;
 mod pages;

@@ -60,6 +60,7 @@ impl Node {
         let name = SnapshotName::new(self.index, 1);
         let begun = SnapshotWriter::begin(self.dir.path(), GROUP, name, b"", &view, self.base.as_ref()).unwrap();
         self.store.divide(begun.first_keys().into_iter(), &view);
+        self.store.snapshot_wrote(begun.weight());
         (begun, view.moment())
     }
 
@@ -75,7 +76,7 @@ impl Node {
     }
 
     pub(super) fn snapshot(&mut self) -> SnapshotFile {
-        let view = self.store.freeze();
+        let view = self.store.freeze_for_snapshot();
         let begun = self.begin(view);
         self.finish(begun)
     }

@@ -366,3 +366,21 @@ fn rows_that_come_up_all_over_a_table_do_not_leave_pages_of_a_few_rows() {
     assert!(rows > 15_000 && rows / pages >= 256 / 3, "{rows} rows in {pages} pages");
     (0..20_000).for_each(|n| assert_eq!(Read::get(&store, &key(scattered(n))), Some(value(scattered(n)))));
 }
+
+/// Nodes of different versions compare these.
+#[test]
+fn a_digest_is_the_hash_of_whole_rows_with_their_lengths() {
+    let view = filled(Arc::new(MemoryEngine::new()), 2_000).freeze();
+    let mut hasher = blake3::Hasher::new();
+    for n in 0..2_000 {
+        let before = hasher.count();
+        hasher.update(&[5]).update(key(n).as_slice()).update(&(value(n).len() as u32).to_le_bytes()).update(&value(n));
+        if n % 150 == 0 {
+            let expected = Digested { hash: hasher.finalize().into(), bytes: hasher.count(), next: Some(key(n + 1)) };
+            for bytes in [before + 1, hasher.count()] {
+                assert_eq!(view.digest_from(&Key::LOWEST, bytes).unwrap(), expected);
+            }
+        }
+    }
+    assert_eq!(hasher.finalize(), view.digest().unwrap());
+}

@@ -1,0 +1,46 @@
+//! When a store wants a snapshot for the sake of its memory.
+//!
+//! Rows that a snapshot has leave memory without a write. Others go to the engine, from which the next snapshot reads them and
+//! writes them again. So a store that grows asks for snapshots before its budget is used up.
+
+use super::frozen::Frozen;
+use super::store::StateStore;
+
+/// A snapshot is wanted for this part of the budget. What comes while it is written must fit in the last quarter.
+const PART: u64 = 3;
+
+/// What the next snapshot would gain and cost, in bytes of memory.
+#[derive(Default)]
+pub(super) struct Growth {
+    /// What writers added since the last one was begun, less what they removed.
+    added: u64,
+    /// What the rows weigh that the last one wrote.
+    written: u64,
+}
+
+impl Growth {
+    /// A writer took the store from one size to another.
+    pub(super) fn note(&mut self, before: u64, after: u64) {
+        self.added = (self.added + after).saturating_sub(before);
+    }
+}
+
+impl StateStore {
+    /// Whether a snapshot now would spare rows the way through the engine. Tables whose keys are hashes are written whole
+    /// each time, so none is wanted until about half of what it would write is new.
+    pub fn wants_snapshot(&self) -> bool {
+        let (Growth { added, written }, budget) = (&self.growth, self.options.memory_bytes_max);
+        self.bytes() > budget / 2 && *added > (budget / PART).max(written / 2)
+    }
+
+    /// The view for a snapshot that begins now.
+    pub fn freeze_for_snapshot(&mut self) -> Frozen {
+        self.growth.added = 0;
+        self.freeze()
+    }
+
+    /// That snapshot wrote rows of this [weight](crate::snapshot::Unfinished::weight).
+    pub fn snapshot_wrote(&mut self, weight: u64) {
+        self.growth.written = weight;
+    }
+}
