@@ -97,7 +97,7 @@ impl Client {
     pub(crate) async fn fit_result(&self, job: &JobContext, result: &mut proto::Payload) -> Result<(), Error> {
         let path = || format!("runs/{}/result", job.id());
         if is_large(&result.data) && result.json && job.workflow().is_some() {
-            result.data = self.fit_members(job.project(), &path(), result.data.clone()).await?;
+            result.data = Box::pin(self.fit_members(job.project(), &path(), result.data.clone())).await?;
         }
         self.fit(job.project(), |_| path(), result).await
     }

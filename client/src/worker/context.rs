@@ -8,8 +8,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::Notify;
-use tokio_util::sync::CancellationToken;
+use tokio::sync::{Notify, SetOnce};
 
 use crate::{Client, Error, NewJob, limits};
 
@@ -26,9 +25,9 @@ struct Inner {
     whole: OnceLock<proto::Payload>,
     /// What came of it with the lease, until somebody reads it.
     journal: Mutex<Option<proto::JournalPart>>,
-    cancel: CancellationToken,
+    cancel: SetOnce<()>,
     /// The lease is another's, or over.
-    lost: CancellationToken,
+    lost: SetOnce<()>,
     /// The lease is being given back.
     leaving: AtomicBool,
     /// The worker stops, and nobody cancelled the job before.
@@ -44,8 +43,8 @@ impl JobContext {
             journal: Mutex::new(job.journal.take()),
             job,
             whole: OnceLock::new(),
-            cancel: CancellationToken::new(),
-            lost: CancellationToken::new(),
+            cancel: SetOnce::new(),
+            lost: SetOnce::new(),
             leaving: AtomicBool::new(false),
             stopped: AtomicBool::new(false),
             progress: Mutex::new(None),
@@ -175,12 +174,12 @@ impl JobContext {
     /// Ready when the work is in vain or unwanted: a caller cancelled the job, its lease was lost,
     /// or the worker has to stop.
     pub async fn cancelled(&self) {
-        self.inner.cancel.cancelled().await;
+        self.inner.cancel.wait().await;
     }
 
     /// Whether [`cancelled`](Self::cancelled) is ready.
     pub fn is_cancelled(&self) -> bool {
-        self.inner.cancel.is_cancelled()
+        self.inner.cancel.initialized()
     }
 
     /// What a handler answers that gave up for [`cancelled`](Self::cancelled): "cancelled", or "the worker
@@ -227,25 +226,25 @@ impl JobContext {
 
     /// Makes [`cancelled`](Self::cancelled) ready, here alone: the job stays as it is.
     pub fn cancel(&self) {
-        self.inner.cancel.cancel();
+        let _ = self.inner.cancel.set(());
     }
 
     /// Cancels because the worker stops.
     pub(super) fn stop(&self) {
-        // Before the token: who sees that sees this as well.
+        // Before the cancel: who sees that sees this as well.
         self.inner.stopped.store(!self.is_cancelled(), Ordering::Relaxed);
         self.cancel();
     }
 
     /// Cancels because the lease is another's, or over.
     pub(super) fn lose(&self) {
-        self.inner.lost.cancel();
+        let _ = self.inner.lost.set(());
         self.cancel();
     }
 
     /// Ready when the lease is another's, or over.
     pub(crate) async fn lost(&self) {
-        self.inner.lost.cancelled().await;
+        self.inner.lost.wait().await;
     }
 
     /// The lease is being given back, or not any more.

@@ -69,8 +69,8 @@ impl Held {
 
     /// The ack or nack was answered: the lease is over.
     pub(super) fn remove(&mut self, id: &str, token: u64) {
-        if self.0.get(id).is_some_and(|lease| lease.is(token)) {
-            self.0.remove(id);
+        if let Some((id, newer)) = self.0.remove_entry(id).filter(|(_, lease)| !lease.is(token)) {
+            self.0.insert(id, newer);
         }
     }
 

@@ -11,6 +11,7 @@
 //! any node and goes on with what it holds. Acks are repeated until they are answered.
 
 mod context;
+mod handlers;
 mod held;
 mod outbox;
 mod runtime;
@@ -305,7 +306,9 @@ where
     F: Fn(JobContext) -> R,
     R: Future<Output = Result<Output, Failure>>,
 {
-    job.whole_payload(client).await.map_err(|error| Failure::new(format!("the payload: {error}")))?;
+    if job.is_json() {
+        job.whole_payload(client).await.map_err(|error| Failure::new(format!("the payload: {error}")))?;
+    }
     let Output(Some(result)) = handler(job.clone()).await? else { return Ok(Output::none()) };
     let mut result = bravo_api::proto::Payload { data: result.data, json: result.json };
     client.fit_result(&job, &mut result).await.map_err(|error| Failure::new(format!("the result: {error}")))?;

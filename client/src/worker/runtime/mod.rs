@@ -10,12 +10,10 @@ use std::time::Duration;
 
 use bravo_api::{limits, proto};
 use futures_util::future::BoxFuture;
-use tokio::runtime::Handle;
-use tokio::sync::{Notify, Semaphore, mpsc};
-use tokio::task::JoinSet;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
-use tokio_util::sync::CancellationToken;
 
+use super::handlers::{Finished, Handlers};
 use super::held::Held;
 use super::outbox::Outbox;
 use super::session::Session;
@@ -32,13 +30,6 @@ const LEASE: Duration = Duration::from_secs(30);
 
 /// Busy machines let a process wait for so long now and then.
 const STILL_MIN: Duration = Duration::from_secs(1);
-
-/// How a handler ended.
-struct Finished {
-    id: String,
-    token: u64,
-    ended: Ended,
-}
 
 enum Way {
     Closed { until: Instant },
@@ -58,7 +49,6 @@ enum Event {
 pub(super) struct Runtime {
     nodes: Arc<Nodes>,
     config: Config,
-    handler: Handler,
     held: Held,
     outbox: Outbox,
     way: Way,
@@ -69,15 +59,10 @@ pub(super) struct Runtime {
     backoff: Backoff,
     stage: Stage,
     stage_ends: Option<Instant>,
-    tasks: JoinSet<()>,
-    /// The caller's runtime, on which handlers run.
-    handlers: Handle,
+    handlers: Handlers,
     /// Jobs that have a task: they wait for a slot, or are being worked on.
     busy: usize,
-    slots: Arc<Semaphore>,
-    /// Jobs that wait for a slot are given back from then on.
-    stopping: CancellationToken,
-    finished: (mpsc::UnboundedSender<Finished>, mpsc::UnboundedReceiver<Finished>),
+    finished: mpsc::UnboundedReceiver<Finished>,
     batch: Vec<Finished>,
     progress: Arc<Notify>,
     last_beat: Instant,
@@ -92,12 +77,12 @@ pub(super) struct Runtime {
 impl Runtime {
     pub(super) fn new(nodes: Arc<Nodes>, config: Config, handler: Handler) -> Self {
         let now = Instant::now();
+        // Bounded by `busy`: each task sends once.
+        let (finish, finished) = mpsc::unbounded_channel();
         Self {
             nodes,
-            slots: Arc::new(Semaphore::new(config.concurrency)),
-            stopping: CancellationToken::new(),
+            handlers: Handlers::new(handler, config.concurrency, finish),
             config,
-            handler,
             held: Held::default(),
             outbox: Outbox::default(),
             way: Way::Closed { until: now },
@@ -106,11 +91,8 @@ impl Runtime {
             backoff: Backoff::default(),
             stage: Stage::Working,
             stage_ends: None,
-            tasks: JoinSet::new(),
-            handlers: Handle::current(),
             busy: 0,
-            // Bounded by `busy`: each task sends once.
-            finished: mpsc::unbounded_channel(),
+            finished,
             batch: Vec::new(),
             progress: Arc::default(),
             last_beat: now,
@@ -188,7 +170,7 @@ impl Runtime {
         };
         tokio::select! {
             () = shutdown, if working => Event::Shutdown,
-            _ = self.finished.1.recv_many(&mut self.batch, limits::ACK_ITEMS_MAX) => Event::Finished,
+            _ = self.finished.recv_many(&mut self.batch, limits::ACK_ITEMS_MAX) => Event::Finished,
             event = from_way => event,
             () = self.progress.notified() => Event::Progress,
             () = sleep_until(wake) => Event::Time,

@@ -25,7 +25,7 @@ pub(super) enum Stage {
 
 impl Runtime {
     pub(super) fn enter(&mut self, stage: Stage) {
-        self.stopping.cancel();
+        self.handlers.stop();
         self.stage = stage;
         let span = if stage == Stage::Stopping { self.config.grace } else { LAST_STEP };
         self.stage_ends = Some(Instant::now() + span);
@@ -39,7 +39,7 @@ impl Runtime {
                 self.enter(Stage::Cancelling);
             }
             Stage::Cancelling if ended => {
-                self.tasks.abort_all();
+                self.handlers.abort();
                 self.busy = 0;
                 for (id, token) in self.held.at_work() {
                     self.held.finish(&id, token);

@@ -119,7 +119,7 @@ impl Runtime {
                     self.detours.moved(now);
                     session.moves = true;
                 }
-                delivery.jobs.into_iter().for_each(|job| self.start(job));
+                self.start(delivery.jobs, now);
             }
             Some(Response::Results(results)) => self.answered(results),
             Some(Response::CancelRequested(request)) => {

@@ -1,6 +1,7 @@
 //! The worker runtime against played nodes.
 
 mod stops;
+mod tasks;
 
 use std::sync::Arc;
 use std::time::Duration;
