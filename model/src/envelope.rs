@@ -143,6 +143,13 @@ impl Envelope {
         }
     }
 
+    /// How many jobs an envelope in the [short form](Self::encode_short) has, by its beginning; none for all others.
+    pub fn jobs_of_short(bytes: &[u8]) -> Option<u16> {
+        type Head<'a> = (Option<&'a str>, Option<Idempotency>, u16);
+        let ((_, _, jobs), _) = postcard::take_from_bytes::<Head<'_>>(bytes.strip_prefix(&[ENVELOPE_ALIKE])?).ok()?;
+        Some(jobs)
+    }
+
     /// The rules from which on an encoded command may be proposed, by its beginning; none if this build does not know it.
     pub fn rules_of(bytes: &[u8]) -> Option<u32> {
         type Head = (Option<Idempotency>, u32);
@@ -185,10 +192,12 @@ mod tests {
     fn the_short_form_of_an_enqueue_is_for_rules_that_know_it() {
         let idempotency = Some(Idempotency { key: [9; 16], body: [8; 16], kept_ms: 7 });
         for (scope, idempotency) in [(None, None), (Some(name("p")), idempotency)] {
-            let envelope = Envelope { scope, idempotency, command: Command::Enqueue(vec![new_job(); 3]) };
+            let envelope = Envelope { scope, idempotency, command: Command::Enqueue(vec![new_job(); 300]) };
             assert_eq!(envelope.encode_short(rules::ALIKE_JOBS - 1), None);
             let bytes = envelope.encode_short(rules::NEWEST).unwrap();
             assert_eq!(Envelope::rules_of(&bytes), Some(rules::ALIKE_JOBS));
+            assert_eq!(Envelope::jobs_of_short(&bytes), Some(300));
+            assert_eq!(Envelope::jobs_of_short(&envelope.encode()), None);
             assert_eq!(Envelope::decode(&bytes), Some(envelope));
         }
         let too_many = Command::Enqueue(vec![new_job(); limits::ENQUEUE_JOBS_MAX + 1]);

@@ -13,7 +13,7 @@ use std::vec::Drain;
 
 use bravo_common::ids::group_name;
 use bravo_common::tasks::{Tasks, let_others_run};
-use bravo_model::Reply;
+use bravo_model::{Envelope, Reply};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
@@ -85,6 +85,8 @@ impl Default for ProposerOptions {
 const LARGE_COMMANDS: usize = 64;
 /// Nor does one of this many bytes.
 const LARGE_BYTES: usize = 64 << 10;
+/// Nor one with this many jobs that came in batches. A producer makes one command of the jobs of all its callers, who await the answer.
+const LARGE_JOBS: usize = 12;
 
 /// After this long without an answer from a majority, a leader proposes nothing more, and reports the outcome of
 /// pending commands as unknown.
@@ -241,8 +243,10 @@ async fn run(
 }
 
 fn is_large(arrived: &[Proposal]) -> bool {
+    let batched = arrived.iter().filter_map(|proposal| Envelope::jobs_of_short(&proposal.command));
     arrived.len() >= LARGE_COMMANDS
         || arrived.iter().map(|proposal| proposal.command.len()).sum::<usize>() >= LARGE_BYTES
+        || batched.map(usize::from).sum::<usize>() >= LARGE_JOBS
 }
 
 /// Takes the longest front of `arrived` that one entry may hold.
@@ -274,5 +278,33 @@ fn answer_all(replies: Vec<ReplySender>, result: Result<Applied, ProposeError>) 
                 let _ = reply.send(Err(error.clone()));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bravo_model::command::NewJob;
+    use bravo_model::{Command, Name, Payload, rules};
+
+    use super::*;
+
+    /// Whether enqueues of so many jobs each, with payloads of so many bytes, need not wait.
+    fn are_large(enqueues: &[usize], bytes: usize) -> bool {
+        let name = Name::parse("name", "n").unwrap();
+        let job = NewJob::new(name.clone(), name, Payload { json: false, bytes: vec![0; bytes].into() });
+        let proposal = |jobs: &usize| {
+            let envelope = Envelope::plain(Command::Enqueue(vec![job.clone(); *jobs]));
+            let command = envelope.encode_short(rules::NEWEST).unwrap_or_else(|| envelope.encode());
+            Proposal { command, reply: oneshot::channel().0, _bytes: WaitingBytes { bytes: 0, all: Arc::default() } }
+        };
+        is_large(&enqueues.iter().map(proposal).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn jobs_that_came_in_batches_go_sooner_than_single_ones() {
+        assert!(are_large(&[LARGE_JOBS], 1) && are_large(&[2, LARGE_JOBS - 2], 1));
+        assert!(!are_large(&[LARGE_JOBS - 1, 1], 4_096));
+        assert!(!are_large(&[1; LARGE_COMMANDS - 1], 256));
+        assert!(are_large(&[1; LARGE_COMMANDS], 1) && are_large(&[1], LARGE_BYTES));
     }
 }
