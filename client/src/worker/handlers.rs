@@ -116,3 +116,26 @@ fn words_of(panic: &(dyn std::any::Any + Send)) -> String {
     let words = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     format!("the handler panicked: {}", words.unwrap_or("for no reason it gives"))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use super::*;
+    use crate::NewJob;
+
+    #[tokio::test]
+    async fn a_job_does_not_begin_once_its_worker_is_gone() {
+        for is_gone in [false, true] {
+            let ((finished, worker), has_begun) = (mpsc::unbounded_channel(), Arc::new(AtomicBool::new(false)));
+            let (_worker, begins) = ((!is_gone).then_some(worker), has_begun.clone());
+            let handler: Handler = Arc::new(move |_| {
+                begins.store(true, Ordering::Relaxed);
+                async { Ended::Done(Err(Failure::stopped())) }.boxed()
+            });
+            let shared = Arc::new(Shared { handler, stopping: SetOnce::new(), finished });
+            work(shared, Slot::ask(&Arc::new(Semaphore::new(1))), JobContext::detached(NewJob::new("q"))).await;
+            assert_eq!(has_begun.load(Ordering::Relaxed), !is_gone);
+        }
+    }
+}
