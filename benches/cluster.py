@@ -89,10 +89,14 @@ class Cluster:
         pids = ",".join(str(node.pid) for node in self.nodes.values())
         return dict(json.loads(self.bravo("bench", "--output", "json", "--batch", 64, "--daemon-pids", pids, *options)))
 
-    def work_off(self) -> float:
+    def work_off(self, seconds: int = 10) -> float:
         """Jobs a second that workers take from the backlog."""
-        report = self.bench("--mode", "mixed", "--queue", QUEUE, "--rate", 64, "--seconds", 10)
+        report = self.bench("--mode", "mixed", "--queue", QUEUE, "--rate", 64, "--seconds", seconds)
         return float(report["finished_per_second"])
+
+    def cpu_seconds(self) -> float:
+        """Of all nodes since they began, by the clocks that `clock_getcpuclockid` would name."""
+        return sum(time.clock_gettime(~node.pid << 3 | 2) for node in self.nodes.values())
 
     def memory_mib(self) -> int:
         """The most that any node has had since it began."""

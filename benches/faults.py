@@ -65,10 +65,6 @@ class Cluster(Plain):
         status = json.loads(read(f"{self.urls[1]}/api/v1/cluster"))
         return {partition["id"]: partition["leader"] for partition in status["partitions"]}
 
-    def cpu_seconds(self) -> float:
-        threads = (file for node in self.nodes.values() for file in Path(f"/proc/{node.pid}/task").glob("*/schedstat"))
-        return sum(int(file.read_text().split()[0]) for file in threads) / 1e9
-
 
 class Refused(Exception):
     """An answer that is no success."""

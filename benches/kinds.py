@@ -1,0 +1,94 @@
+"""Whether memory and cost stay level while a node fills with jobs of each kind. Needs Linux.
+
+python3 benches/kinds.py FOLDER_OF_PROGRAMS [--jobs N] [--only KIND...] [--port N]
+"""
+
+import argparse
+import json
+import urllib.request
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from cluster import QUEUE, Cluster
+
+Json = dict[str, Any]
+BATCH = 500
+PARTS = 5
+DAY_MS = 86_400_000
+PROJECTS = 50_000
+
+
+def scattered(number: int, below: int) -> int:
+    return number * 2_654_435_761 % below
+
+
+@dataclass
+class Kind:
+    """What the job of a number has, and the call with which a worker then ends its lease, if one takes it."""
+
+    fields: Callable[[int], Json] = lambda _: {}
+    verdict: tuple[str, Json] | None = None
+
+
+KINDS = {
+    "ready": Kind(),
+    "delayed": Kind(lambda _: {"delay_ms": DAY_MS}),
+    "parked": Kind(verdict=("park", {"waits": [{"key": "approval", "signal": "approval"}]})),
+    "done": Kind(verdict=("ack", {})),
+    "scattered": Kind(lambda number: {"delay_ms": DAY_MS + scattered(number, DAY_MS)}),
+    "projects": Kind(lambda number: {"project_id": f"p{scattered(number, PROJECTS)}"}),
+    "unique": Kind(lambda number: {"unique_key": f"k{number}"}),
+    "ordered": Kind(lambda number: {"order_key": f"k{scattered(number, PROJECTS)}"}),
+}
+
+
+def post(cluster: Cluster, path: str, body: Json) -> Json:
+    headers = {"content-type": "application/json"}
+    request = urllib.request.Request(f"{cluster.urls[1]}/api/v1/{path}", json.dumps(body).encode(), headers)
+    with urllib.request.urlopen(request, timeout=60) as answer:
+        return dict(json.load(answer))
+
+
+def add(cluster: Cluster, kind: Kind, numbers: range) -> None:
+    post(cluster, "jobs", {"jobs": [{"queue": QUEUE, "payload": f"{n:0254}", **kind.fields(n)} for n in numbers]})
+    left = len(numbers)
+    while kind.verdict and left:
+        call, fields = kind.verdict
+        jobs = post(cluster, f"queues/{QUEUE}/lease", {"worker_id": "w", "max": left, "wait_ms": 30_000})["jobs"]
+        items = [{"id": job["id"], "lease_token": job["lease_token"], **fields} for job in jobs]
+        post(cluster, f"jobs/{call}", {f"{call}s": items})
+        left -= len(jobs)
+
+
+def measure(cluster: Cluster, name: str, jobs: int) -> None:
+    part = jobs // PARTS
+    for end in range(part, jobs + 1, part):
+        before = cluster.cpu_seconds()
+        for first in range(end - part, end, BATCH):
+            add(cluster, KINDS[name], range(first, min(first + BATCH, end)))
+        cost = f"{(cluster.cpu_seconds() - before) / part * 1e5:.2f} CPU-s per 100,000"
+        print(f"{name}, {end} jobs: {cost}, memory {cluster.memory_mib()} MiB", flush=True)
+    print(f"{name}: ready {cluster.restart_s(1):.1f} s after a kill, with {cluster.memory_mib()} MiB")
+    queue = json.loads(cluster.bravo("queue", "get", QUEUE, "--output", "json"))
+    print({state: queue[state] for state in ("ready", "scheduled", "blocked", "leased", "succeeded_total")})
+    if queue["ready"]:
+        print(f"{name}: worked off at {cluster.work_off(30):.0f} jobs/s, with {cluster.memory_mib()} MiB", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=Path)
+    parser.add_argument("--jobs", type=int, default=10_000_000)
+    parser.add_argument("--only", nargs="+", choices=KINDS, default=list(KINDS))
+    parser.add_argument("--port", type=int, default=17700)
+    args = parser.parse_args()
+    for name in args.only:
+        with ExitStack() as stack:
+            measure(Cluster(args.programs.resolve(), args.port, 1, stack), name, args.jobs)
+
+
+if __name__ == "__main__":
+    main()
