@@ -16,6 +16,7 @@ from pathlib import Path
 
 from against import LOADS
 from cluster import QUEUE, Cluster, read
+from kinds import BATCH, KINDS, add
 from traces import receiver
 
 TEMPLATES = Path(__file__).resolve().parents[1] / "deploy/templates"
@@ -67,6 +68,13 @@ def beyond_memory(args: argparse.Namespace) -> None:
         load(cluster, args.seconds * 2, WORK_OFF)
 
 
+def scattered_keys(args: argparse.Namespace) -> None:
+    with nodes(args, BRAVO_STORAGE__MEMORY_BYTES_MAX=str(32 << 20)) as cluster:
+        for first in range(0, args.seconds * 100_000, BATCH):
+            add(cluster, KINDS["unique"], range(first, first + BATCH))
+        load(cluster, args.seconds, WORK_OFF)
+
+
 def workflows(args: argparse.Namespace) -> None:
     with nodes(args) as cluster, ThreadPoolExecutor(16) as callers:
 
@@ -91,7 +99,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=int, default=4, help="of the shortest loads")
     parser.add_argument("--port", type=int, default=17700)
     args = parser.parse_args()
-    for work in (usual, beyond_memory, workflows, traced):
+    for work in (usual, beyond_memory, scattered_keys, workflows, traced):
         work(args)
 
 

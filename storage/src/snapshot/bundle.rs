@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::error::SnapshotError;
 use super::piece::Piece;
-use super::record::Record;
+use super::record::{Extra, Record};
 use super::source::Source;
 
 /// What memory has of a bundle's members.
@@ -21,7 +21,7 @@ impl Piece {
     /// The member that a value of this bundle's list describes.
     pub(super) fn read_member(&self, value: &[u8]) -> Result<Self, SnapshotError> {
         let record: Record = postcard::from_bytes(value).map_err(|error| self.damaged(error.to_string()))?;
-        Self::of_line((record, None), |file| {
+        Self::of_line((record, Extra::Nothing), |file| {
             let found = self.uses().find(|(source, _)| source.name == file.unwrap_or(self.body.source.name));
             found.map(|(source, _)| source.clone()).ok_or_else(|| self.damaged("a bundle names an unknown file"))
         })

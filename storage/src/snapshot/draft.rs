@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use bravo_model::Key;
 use bravo_model::planted::Bug;
 use bravo_model::table::tag;
+use bravo_model::{Key, Value};
 
+use super::additions::Grown;
 use super::error::SnapshotError;
 use super::file::{self, SnapshotFile};
 use super::format;
 use super::frames::{Frames, Rows};
 use super::name::SnapshotName;
 use super::piece::Piece;
-use super::record::{Bundled, Line, Record};
+use super::record::{Bundled, Extra, Line, Record};
 use super::source::Source;
 use crate::state::{Frozen, weight_of};
 
@@ -46,6 +47,8 @@ enum Placed {
     New(Record),
     /// A piece or bundle of an older one.
     Old(Piece),
+    /// An old piece with a new addition.
+    Grown(Grown),
     /// Old pieces whose list is still to be written.
     Bundle(Vec<Piece>),
 }
@@ -87,13 +90,24 @@ impl Draft {
         Ok(())
     }
 
+    /// Uses a piece again, with these rows in its range.
+    pub(super) fn add_to(&mut self, piece: &Piece, rows: &[(Key, Value)]) -> Result<(), SnapshotError> {
+        if rows.is_empty() {
+            return self.lean_on(piece, false);
+        }
+        self.place_cold();
+        self.weight += rows.iter().map(|(_, value)| weight_of(value)).sum::<u64>();
+        self.placed.push(Placed::Grown(piece.grow(rows, &mut self.frames)?));
+        Ok(())
+    }
+
     /// Uses a piece or bundle again. A piece is cold if memory has none of its rows, and its table goes on behind it.
     pub(super) fn lean_on(&mut self, piece: &Piece, is_cold: bool) -> Result<(), SnapshotError> {
         if piece.bundle.is_some() && (1..MEMBERS_MIN).contains(&self.cold.len()) {
             // Else the few pieces that a change left between two bundles would stay single for ever.
             self.cold.extend(piece.unfolded()?);
             self.place_cold();
-        } else if is_cold && self.version == format::VERSION {
+        } else if is_cold && piece.additions.is_none() && self.version >= format::VERSION_BUNDLES {
             self.cold.push(piece.clone());
         } else {
             self.place_cold();
@@ -119,7 +133,7 @@ impl Draft {
         let first = |placed: &Placed| match placed {
             Placed::New(record) => record.first,
             Placed::Old(piece) => piece.first,
-            Placed::Bundle(members) => members[0].first,
+            Placed::Bundle(pieces) | Placed::Grown(Grown { old: pieces, .. }) => pieces[0].first,
         };
         self.placed.iter().map(first).collect()
     }
@@ -130,8 +144,13 @@ impl Draft {
         let mut pieces = Vec::with_capacity(self.placed.len());
         for placed in self.placed {
             match placed {
-                Placed::New(record) => pieces.push(Piece::of_line((record, None), |_| Ok(own.clone()))?),
+                Placed::New(record) => pieces.push(Piece::of_line((record, Extra::Nothing), |_| Ok(own.clone()))?),
                 Placed::Old(piece) => pieces.push(piece),
+                Placed::Grown(grown) => {
+                    let mut old = grown.old.iter().map(|old| (old.body.source.name, old.body.source.clone())).collect();
+                    let line = grown.line(|frame| Ok(frame.record()))?;
+                    pieces.push(Piece::of_line(line, |file| file::source_of(&own, file, &mut old))?);
+                }
                 Placed::Bundle(members) => pieces.extend(members),
             }
         }
@@ -145,22 +164,20 @@ impl Draft {
         let mut lines = Vec::with_capacity(self.placed.len());
         for placed in std::mem::take(&mut self.placed) {
             lines.extend(match placed {
-                Placed::New(record) => Some((record, None)),
-                Placed::Old(piece) if stays(&piece, &kept) => Some(piece.line()),
-                Placed::Old(piece) if piece.bundle.is_none() => Some((self.frames.copy(&piece)?, None)),
+                Placed::New(record) => Some((record, Extra::Nothing)),
+                Placed::Grown(grown) => Some(grown.line(|frame| self.place(frame, &kept))?),
+                Placed::Old(piece) if piece.bundle.is_none() || stays(&piece, &kept) => {
+                    Some(piece.line(|frame| self.place(frame, &kept))?)
+                }
                 Placed::Old(bundle) => self.write_bundle(&bundle.unfolded()?, &kept)?,
                 Placed::Bundle(members) => self.write_bundle(&members, &kept)?,
             });
         }
-        if self.version == format::VERSION {
-            self.write_ending(lines.iter())?;
-        } else {
-            self.write_ending(lines.iter().map(|(record, _)| record))?;
-        }
+        self.write_ending(&lines)?;
         let own = self.frames.flushed()?.publish(name, &kept.keys().copied().collect::<BTreeSet<_>>())?;
         let pieces = lines.into_iter().map(|line| Piece::of_line(line, |file| file::source_of(&own, file, &mut kept)));
         let pieces = pieces.collect::<Result<_, _>>()?;
-        Ok(SnapshotFile::of_pieces(own, self.meta, pieces))
+        Ok(SnapshotFile::of_pieces(own, self.version, self.meta, pieces))
     }
 
     /// The older files that are not copied into this one. Small files are, smallest first, while this one is at least as large;
@@ -169,7 +186,7 @@ impl Draft {
         let old = self.placed.iter().flat_map(|placed| match placed {
             Placed::New(_) => &[],
             Placed::Old(piece) => std::slice::from_ref(piece),
-            Placed::Bundle(members) => members.as_slice(),
+            Placed::Bundle(pieces) | Placed::Grown(Grown { old: pieces, .. }) => pieces.as_slice(),
         });
         let mut files = BTreeMap::new();
         for (source, bytes) in old.flat_map(Piece::uses) {
@@ -189,23 +206,28 @@ impl Draft {
         kept
     }
 
+    /// Where an old frame lies from now on. It is copied if its file goes.
+    fn place(&mut self, frame: &Piece, kept: &Sources) -> Result<Record, SnapshotError> {
+        if kept.contains_key(&frame.body.source.name) { Ok(frame.record()) } else { self.frames.copy(frame) }
+    }
+
     /// Writes the list of these pieces, and copies those whose files go.
     fn write_bundle(&mut self, members: &[Piece], kept: &Sources) -> Result<Option<Line>, SnapshotError> {
         let (mut list, mut files) = (Rows::default(), BTreeMap::new());
         for member in members {
-            let record = if stays(member, kept) { member.record() } else { self.frames.copy(member)? };
+            let record = self.place(member, kept)?;
             *files.entry(record.file).or_insert(0) += record.bytes;
             let value = postcard::to_stdvec(&record).map_err(|error| self.frames.failed(io::Error::other(error)))?;
             list.push(&member.first, &value);
         }
         let rows = members.iter().map(|member| member.rows).sum();
         let bundled = Bundled { members: members.len() as u16, files: files.into_iter().collect() };
-        Ok(self.frames.write(&mut list)?.map(|list| (Record { rows, ..list }, Some(bundled))))
+        Ok(self.frames.write(&mut list)?.map(|list| (Record { rows, ..list }, Extra::Bundled(bundled))))
     }
 
-    fn write_ending(&mut self, lines: impl ExactSizeIterator<Item: serde::Serialize>) -> Result<(), SnapshotError> {
+    fn write_ending(&mut self, lines: &[Line]) -> Result<(), SnapshotError> {
         let header = format::header(self.version, &self.meta);
-        for part in format::ending(&header, (lines.len(), lines.map(Ok)), self.frames.bytes) {
+        for part in format::ending(self.version, &header, (lines.len(), lines.iter().map(Ok)), self.frames.bytes) {
             self.frames.put(&part.map_err(|error| self.frames.failed(error))?)?;
         }
         Ok(())

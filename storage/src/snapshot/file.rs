@@ -24,6 +24,7 @@ const VERIFIED_BYTES_MAX: u64 = 32 << 20;
 #[derive(Clone, Debug)]
 pub struct SnapshotFile {
     own: Arc<Source>,
+    pub(super) version: u32,
     meta: Arc<[u8]>,
     pub(super) pieces: Arc<[Piece]>,
     /// The file of one that was received and not published.
@@ -84,8 +85,8 @@ impl SnapshotFile {
     }
 
     /// One that was just written with these pieces.
-    pub(super) fn of_pieces(own: Arc<Source>, meta: Arc<[u8]>, pieces: Arc<[Piece]>) -> Self {
-        Self { own, meta, pieces, unnamed: None }
+    pub(super) fn of_pieces(own: Arc<Source>, version: u32, meta: Arc<[u8]>, pieces: Arc<[Piece]>) -> Self {
+        Self { own, version, meta, pieces, unnamed: None }
     }
 
     /// Reads what is around the rows. Files that it leans on must lie beside it.
@@ -102,7 +103,7 @@ impl SnapshotFile {
         } else {
             pieces(&own, &header, trailer)?
         };
-        Ok(Self::of_pieces(own, header.meta.into(), pieces.into()))
+        Ok(Self::of_pieces(own, header.version, header.meta.into(), pieces.into()))
     }
 
     /// Reads all pieces and compares their hashes.
@@ -129,7 +130,7 @@ impl SnapshotFile {
                 return Ok(Some(piece.first));
             }
             piece.verify()?;
-            read += piece.body.bytes;
+            read += piece.row_bytes();
         }
         Ok(None)
     }
@@ -188,7 +189,7 @@ impl SnapshotFile {
 
     /// How many rows are in it.
     pub fn row_count(&self) -> u64 {
-        self.pieces.iter().map(|piece| piece.rows).sum()
+        self.pieces.iter().map(Piece::row_count).sum()
     }
 
     /// The snapshots in whose files its rows lie.
@@ -223,7 +224,8 @@ fn whole(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Piece, 
     if all.finalize() != trailer.hash {
         return Err(SnapshotError::damaged(&own.path, "checksum mismatch"));
     }
-    Ok(Piece { first: Key::LOWEST, rows: trailer.index, body, hash: *alone.finalize().as_bytes(), bundle: None })
+    let hash = alone.finalize().into();
+    Ok(Piece { first: Key::LOWEST, rows: trailer.index, body, hash, bundle: None, additions: None })
 }
 
 fn pieces(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Vec<Piece>, SnapshotError> {

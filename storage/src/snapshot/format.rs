@@ -1,16 +1,17 @@
 //! The bytes around the rows.
 
+use std::borrow::Borrow;
 use std::io::{self, Read};
 use std::path::Path;
 
-use serde::Serialize;
-
 use super::error::SnapshotError;
-use super::record::{Line, Record};
+use super::record::{Extra, Line, Record};
 
+/// Pieces may have additions.
+pub(super) const VERSION: u32 = 4;
 /// The index may have bundles.
-pub(super) const VERSION: u32 = 3;
-/// The index names each piece. Other nodes get this.
+pub(super) const VERSION_BUNDLES: u32 = 3;
+/// The index names each piece. Other nodes get this until there may be additions.
 pub(super) const VERSION_FLAT: u32 = 2;
 /// One stream of all rows, and no index. Still read.
 pub(super) const VERSION_WHOLE: u32 = 1;
@@ -111,11 +112,12 @@ impl Trailer {
 
 /// The end of a snapshot, part by part: an index of `count` lines, which come in key order, from byte `at` on; and a trailer
 /// whose hash covers header, index and itself. Pieces have hashes of their own.
-pub(super) fn ending<T: Serialize, I: Iterator<Item = io::Result<T>>>(
+pub(super) fn ending<L: Borrow<Line>, I: Iterator<Item = io::Result<L>>>(
+    version: u32,
     header: &[u8],
     (count, mut lines): (usize, I),
     at: u64,
-) -> impl Iterator<Item = io::Result<Vec<u8>>> + use<T, I> {
+) -> impl Iterator<Item = io::Result<Vec<u8>>> + use<L, I> {
     let (mut hasher, mut end, mut is_over) = (blake3::Hasher::new(), at, false);
     hasher.update(header);
     let mut next = move || {
@@ -124,7 +126,12 @@ pub(super) fn ending<T: Serialize, I: Iterator<Item = io::Result<T>>>(
         }
         let mut part = if end == at { postcard::to_stdvec(&count).map_err(io::Error::other)? } else { Vec::new() };
         for line in lines.by_ref() {
-            postcard::to_io(&line?, &mut part).map_err(io::Error::other)?;
+            let line = line?;
+            let (record, extra) = line.borrow();
+            postcard::to_io(record, &mut part).map_err(io::Error::other)?;
+            if version != VERSION_FLAT {
+                postcard::to_io(extra, &mut part).map_err(io::Error::other)?;
+            }
             if part.len() >= INDEX_PART_BYTES {
                 hasher.update(&part);
                 (end, is_over) = (end + part.len() as u64, false);
@@ -147,10 +154,10 @@ pub(super) fn ending_hash(header: &[u8], end: &[u8]) -> [u8; HASH_BYTES] {
 pub(super) fn read_index(version: u32, index: &[u8]) -> postcard::Result<impl Iterator<Item = postcard::Result<Line>>> {
     let (count, mut rest) = postcard::take_from_bytes::<usize>(index)?;
     Ok((0..count).map(move |_| {
-        let (record, bundled): (Record, _);
+        let (record, extra): (Record, _);
         (record, rest) = postcard::take_from_bytes(rest)?;
-        (bundled, rest) = if version == VERSION_FLAT { (None, rest) } else { postcard::take_from_bytes(rest)? };
-        Ok((record, bundled))
+        (extra, rest) = if version == VERSION_FLAT { (Extra::Nothing, rest) } else { postcard::take_from_bytes(rest)? };
+        Ok((record, extra))
     }))
 }
 
@@ -179,7 +186,8 @@ mod tests {
             })
         };
         let path = Path::new("file");
-        let parts: Vec<_> = ending(b"header", (5_000, records().map(Ok)), 100).map(Result::unwrap).collect();
+        let lines = records().map(|record| Ok((record, Extra::Nothing)));
+        let parts: Vec<_> = ending(VERSION_FLAT, b"header", (5_000, lines), 100).map(Result::unwrap).collect();
         assert!(parts.len() > 2);
         let end = parts.concat();
         let (index, trailer) = end.split_at(end.len() - TRAILER_BYTES);

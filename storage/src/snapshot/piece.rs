@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use bravo_model::Key;
 
+use super::additions::{ADDITIONS_MAX, Additions};
 use super::bundle::Bundle;
 use super::error::SnapshotError;
-use super::record::{Bundled, InFile, Line, Record};
+use super::record::{Added, Bundled, Extra, InFile, Line, Record};
 use super::source::{Extent, Source};
 use crate::state::Page;
 
@@ -19,26 +20,39 @@ const BUFFER_BYTES: usize = 64 << 10;
 pub(super) struct Piece {
     /// The first row's key.
     pub(super) first: Key,
+    /// Without those of additions.
     pub(super) rows: u64,
     pub(super) body: Extent,
     /// BLAKE3 of the frame.
     pub(super) hash: [u8; 32],
     /// If there is one, the frame is the list of other pieces, which have the rows.
     pub(super) bundle: Option<Arc<Bundle>>,
+    pub(super) additions: Option<Arc<Additions>>,
 }
 
 impl Piece {
     /// What a line of an index describes, in the files that `open` gives.
     pub(super) fn of_line(
-        (record, bundled): Line,
+        (record, extra): Line,
         mut open: impl FnMut(InFile) -> Result<Arc<Source>, SnapshotError>,
     ) -> Result<Self, SnapshotError> {
-        let body = open(record.file)?.extent(record.offset, record.bytes);
-        let mut piece = Self { first: record.first, rows: record.rows, body, hash: record.hash, bundle: None };
-        if let Some(Bundled { members, files }) = bundled {
-            let used = |(file, bytes)| open(file).map(|source| (source.clone(), source.bytes.min(bytes)));
-            piece.bundle =
-                Some(Arc::new(Bundle { members, files: files.into_iter().map(used).collect::<Result<_, _>>()? }));
+        let mut frame = |Record { file, offset, bytes, rows, first, hash }| {
+            let body = open(file)?.extent(offset, bytes);
+            Ok::<_, SnapshotError>(Self { first, rows, body, hash, bundle: None, additions: None })
+        };
+        let mut piece = frame(record)?;
+        match extra {
+            Extra::Nothing => {}
+            Extra::Bundled(Bundled { members, files }) => {
+                let used = |(file, bytes)| open(file).map(|source| (source.clone(), source.bytes.min(bytes)));
+                let files = files.into_iter().map(used).collect::<Result<_, _>>()?;
+                piece.bundle = Some(Arc::new(Bundle { members, files }));
+            }
+            Extra::Added(Added { hash, records }) if records.len() <= ADDITIONS_MAX => {
+                let frames = records.into_iter().map(frame).collect::<Result<_, _>>()?;
+                piece.additions = Some(Arc::new(Additions { hash, frames }));
+            }
+            Extra::Added(_) => return Err(piece.damaged("a piece has too many additions")),
         }
         Ok(piece)
     }
@@ -49,43 +63,67 @@ impl Piece {
         Record { file: Some(body.source.name), offset: body.offset, bytes: body.bytes, rows, first, hash }
     }
 
-    /// How the index of another snapshot has it.
-    pub(super) fn line(&self) -> Line {
-        let bundled = self.bundle.as_ref().map(|bundle| Bundled {
-            members: bundle.members,
-            files: bundle.files.iter().map(|(source, bytes)| (Some(source.name), *bytes)).collect(),
-        });
-        (self.record(), bundled)
+    /// How the index of another snapshot has it, with its frames where `place` says.
+    pub(super) fn line<E>(&self, mut place: impl FnMut(&Self) -> Result<Record, E>) -> Result<Line, E> {
+        let own = place(self)?;
+        let extra = if let Some(bundle) = &self.bundle {
+            let files = bundle.files.iter().map(|(source, bytes)| (Some(source.name), *bytes)).collect();
+            Extra::Bundled(Bundled { members: bundle.members, files })
+        } else if let Some(additions) = &self.additions {
+            let records = additions.frames.iter().map(place).collect::<Result<_, _>>()?;
+            Extra::Added(Added { hash: additions.hash, records })
+        } else {
+            Extra::Nothing
+        };
+        Ok((own, extra))
     }
 
     /// The files that it needs, and how many bytes of each. A file may come twice.
     pub(super) fn uses(&self) -> impl Iterator<Item = (&Arc<Source>, u64)> {
         let members = self.bundle.iter().flat_map(|bundle| &bundle.files).map(|(source, bytes)| (source, *bytes));
-        std::iter::once((&self.body.source, self.body.bytes)).chain(members)
+        self.frames().map(|frame| (&frame.body.source, frame.body.bytes)).chain(members)
     }
 
     /// What its rows take on disk.
     pub(super) fn row_bytes(&self) -> u64 {
-        self.bundle.as_ref().map_or(self.body.bytes, |bundle| bundle.files.iter().map(|(_, bytes)| bytes).sum())
+        match &self.bundle {
+            Some(bundle) => bundle.files.iter().map(|(_, bytes)| bytes).sum(),
+            None => self.frames().map(|frame| frame.body.bytes).sum(),
+        }
     }
 
-    /// The rows of its frame.
+    /// The rows of its frames.
     pub(super) fn page(&self) -> Result<Page, SnapshotError> {
-        let mut frame = vec![0; self.body.bytes as usize];
-        self.body.clone().read_exact(&mut frame).map_err(SnapshotError::io("read", &self.body.source.path))?;
-        if blake3::hash(&frame) != self.hash {
-            return Err(self.damaged("checksum mismatch"));
+        let mut raw = self.raw()?;
+        if self.additions.is_some() {
+            let frames = std::iter::once(Ok(raw)).chain(self.added().iter().map(Self::raw));
+            raw = frames.collect::<Result<Vec<_>, _>>()?.concat();
         }
-        let raw = decompress(&frame).map_err(|error| self.damaged(error.to_string()))?;
-        let (keys, values) = split(&raw).ok_or_else(|| self.damaged("a piece ends inside a row"))?;
-        if keys.first() != Some(&self.first) || !keys.is_sorted() {
+        let (mut keys, mut values) = split(&raw).ok_or_else(|| self.damaged("a piece ends inside a row"))?;
+        if self.additions.is_some() {
+            let mut rows: Vec<_> = keys.into_iter().zip(values).collect();
+            rows.sort_by_key(|(key, _)| *key);
+            (keys, values) = rows.into_iter().unzip();
+        }
+        if keys.first() != Some(&self.first) || !keys.is_sorted_by(|one, next| one < next) {
             return Err(self.damaged("its rows are out of order"));
         }
         Ok(Page::of_rows(raw, &keys, values))
     }
 
-    /// An error unless its frame is what was written.
+    /// Its own frame, checked and decompressed.
+    fn raw(&self) -> Result<Vec<u8>, SnapshotError> {
+        let mut frame = vec![0; self.body.bytes as usize];
+        self.body.clone().read_exact(&mut frame).map_err(SnapshotError::io("read", &self.body.source.path))?;
+        if blake3::hash(&frame) != self.hash {
+            return Err(self.damaged("checksum mismatch"));
+        }
+        decompress(&frame).map_err(|error| self.damaged(error.to_string()))
+    }
+
+    /// An error unless its frames are what was written.
     pub(super) fn verify(&self) -> Result<(), SnapshotError> {
+        self.added().iter().try_for_each(Self::verify)?;
         let mut hasher = blake3::Hasher::new();
         let mut body = BufReader::with_capacity(BUFFER_BYTES, self.body.clone());
         io::copy(&mut body, &mut hasher).map_err(SnapshotError::io("read", &self.body.source.path))?;

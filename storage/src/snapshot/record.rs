@@ -9,8 +9,16 @@ use super::name::SnapshotName;
 /// The snapshot in whose file something lies; none for the file that says so.
 pub(super) type InFile = Option<SnapshotName>;
 
-/// A line of an index that may have bundles.
-pub(super) type Line = (Record, Option<Bundled>);
+/// A line of an index that is not flat.
+pub(super) type Line = (Record, Extra);
+
+/// What a line says beside its record. The order is part of the format.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Extra {
+    Nothing,
+    Bundled(Bundled),
+    Added(Added),
+}
 
 /// Where a piece lies, or the list of a bundle.
 #[derive(Serialize, Deserialize)]
@@ -31,6 +39,13 @@ pub(super) struct Bundled {
     pub(super) members: u16,
     /// How many bytes they take in which file.
     pub(super) files: Vec<(InFile, u64)>,
+}
+
+/// And of a piece with additions.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Added {
+    pub(super) hash: [u8; 32],
+    pub(super) records: Vec<Record>,
 }
 
 fn write_key<S: Serializer>(key: &Key, to: S) -> Result<S::Ok, S::Error> {

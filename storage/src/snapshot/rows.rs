@@ -22,16 +22,21 @@ pub struct SnapshotRows {
     reading: Option<(Piece, Stream)>,
     /// Rows of the piece being read that are still to come.
     left: u64,
+    /// What is left of a piece with additions, which is read whole.
+    merged: std::vec::IntoIter<(Key, Value)>,
 }
 
 impl SnapshotRows {
     pub(super) fn new(pieces: Arc<[Piece]>) -> Self {
-        Self { pieces: Unfolded::new(pieces, 0), reading: None, left: 0 }
+        Self { pieces: Unfolded::new(pieces, 0), reading: None, left: 0, merged: Vec::new().into_iter() }
     }
 
     /// The next row, from the next piece that has one.
     fn advance(&mut self) -> Result<Option<(Key, Value)>, SnapshotError> {
         loop {
+            if let Some(row) = self.merged.next() {
+                return Ok(Some(row));
+            }
             if let Some((piece, stream)) = &mut self.reading {
                 let damaged = |error: io::Error| piece.damaged(error.to_string());
                 if self.left > 0 {
@@ -43,12 +48,24 @@ impl SnapshotRows {
                 }
             }
             let Some(piece) = self.pieces.next().transpose()? else { return Ok(None) };
+            if piece.additions.is_some() {
+                (self.reading, self.merged) = (None, merged(&piece)?.into_iter());
+                continue;
+            }
             let body = BufReader::with_capacity(BUFFER_BYTES, piece.body.clone());
             let decoder = zstd::Decoder::with_buffer(body).map_err(|error| piece.damaged(error.to_string()))?;
             self.left = piece.rows;
             self.reading = Some((piece, BufReader::with_capacity(BUFFER_BYTES, decoder)));
         }
     }
+}
+
+fn merged(piece: &Piece) -> Result<Vec<(Key, Value)>, SnapshotError> {
+    let page = piece.page()?;
+    if page.rows() as u64 != piece.row_count() {
+        return Err(piece.damaged("a piece has another number of rows than its index says"));
+    }
+    Ok(page.keyed().map(|(key, value)| (key, Value::copy_from_slice(value))).collect())
 }
 
 fn read_row(stream: &mut Stream) -> io::Result<(Key, Value)> {

@@ -7,6 +7,7 @@ use bravo_model::Key;
 
 use super::error::SnapshotError;
 use super::file::SnapshotFile;
+use super::format;
 use super::piece::Piece;
 use super::rows::SnapshotRows;
 use crate::state::{EngineError, Page, Saved, SavedPiece, StateStore};
@@ -51,6 +52,10 @@ impl Saved for SnapshotFile {
     fn files(&self) -> BTreeSet<u64> {
         self.leans_on().iter().map(|name| name.index).collect()
     }
+
+    fn takes_additions(&self) -> bool {
+        self.version == format::VERSION
+    }
 }
 
 impl SavedPiece for Piece {
@@ -59,7 +64,7 @@ impl SavedPiece for Piece {
     }
 
     fn hash(&self) -> &[u8; 32] {
-        &self.hash
+        self.whole_hash()
     }
 
     fn members(&self) -> Option<u16> {
@@ -70,8 +75,12 @@ impl SavedPiece for Piece {
         Ok(Arc::new(self.read_member(value).map_err(|error| unreadable(&error))?))
     }
 
+    fn addition_to(&self, earlier: &[u8; 32]) -> Option<&dyn SavedPiece> {
+        Some(Self::addition_to(self, earlier)?)
+    }
+
     fn rows(&self) -> usize {
-        self.rows as usize
+        self.row_count() as usize
     }
 
     fn read(&self) -> Result<Page, EngineError> {

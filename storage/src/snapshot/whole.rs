@@ -11,19 +11,25 @@ use super::record::Record;
 impl SnapshotFile {
     /// All of it as one file that leans on no other and has no bundles. It is made while it is read.
     pub fn whole(&self) -> Result<impl Read + Send + use<>, SnapshotError> {
-        let header = format::header(format::VERSION_FLAT, self.meta());
+        let version = if self.version == format::VERSION { format::VERSION } else { format::VERSION_FLAT };
+        let header = format::header(version, self.meta());
         let pieces = || Unfolded::new(self.pieces.clone(), 0).map(|piece| piece.map_err(io::Error::other));
         let count =
             self.pieces.iter().map(|piece| piece.bundle.as_ref().map_or(1, |bundle| usize::from(bundle.members)));
         let mut at = header.len() as u64;
         let index_at = at + self.row_bytes();
-        let records = pieces().map(move |piece| {
-            let record = Record { file: None, offset: at, ..piece?.record() };
-            at += record.bytes;
-            Ok(record)
+        let lines = pieces().map(move |piece| {
+            piece?.line(|frame| {
+                let record = Record { file: None, offset: at, ..frame.record() };
+                at += record.bytes;
+                Ok(record)
+            })
         });
-        let end = format::ending(&header, (count.sum(), records), index_at).map(|part| part.map(Cursor::new));
-        let bodies = pieces().map(|piece| piece.map(|piece| piece.body));
+        let end = format::ending(version, &header, (count.sum(), lines), index_at).map(|part| part.map(Cursor::new));
+        let bodies = pieces().flat_map(|piece| match piece {
+            Ok(piece) => piece.frames().map(|frame| Ok(frame.body.clone())).collect(),
+            Err(error) => vec![Err(error)],
+        });
         Ok(Cursor::new(header).chain(Parts { now: None, later: bodies }).chain(Parts { now: None, later: end }))
     }
 }

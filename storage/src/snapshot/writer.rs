@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use bravo_model::Key;
+use bravo_model::{Key, Value, rules};
 
+use super::additions::VALUE_BYTES_MAX;
 use super::draft::Draft;
 use super::error::SnapshotError;
 use super::file::SnapshotFile;
@@ -15,6 +16,9 @@ use super::room::Room;
 use super::temp::Temp;
 use crate::state::{Frozen, Moment};
 
+/// So many pieces that have additions and got no new one are written anew by one snapshot, so that they can be bundled.
+const FOLDED_MAX: usize = 16;
+
 /// An earlier snapshot of the same store, whose pieces a new one may use again.
 #[derive(Clone, Debug)]
 pub struct Base {
@@ -22,8 +26,20 @@ pub struct Base {
     pub file: SnapshotFile,
     /// The moment that it is of.
     pub moment: Moment,
-    /// Whether its pieces may be bundled. Versions before 0.8.0 cannot open such a snapshot.
-    pub may_bundle: bool,
+    /// The group's rules. They say which versions must be able to open the new one.
+    pub rules: u32,
+}
+
+impl Base {
+    /// That of a snapshot which leans on this one.
+    fn next_version(&self) -> u32 {
+        let allowed = match self.rules {
+            rules::ADDITIONS.. => format::VERSION,
+            rules::BUNDLES.. => format::VERSION_BUNDLES,
+            _ => format::VERSION_FLAT,
+        };
+        allowed.max(self.file.version)
+    }
 }
 
 /// Writes snapshots.
@@ -75,27 +91,28 @@ impl SnapshotWriter {
             // Nothing was applied since, and a file cannot lean on the one whose name it takes.
             return Ok(Unfinished(Stage::Same(base.file.clone())));
         }
-        let has_bundles =
-            base.is_some_and(|base| base.may_bundle || base.file.pieces.iter().any(|piece| piece.bundle.is_some()));
-        let version = if has_bundles { format::VERSION } else { format::VERSION_FLAT };
+        let version = base.map_or(format::VERSION_FLAT, Base::next_version);
         let draft = Draft::new(Frames::new(Temp::create(dir, group, name)?, room)?, version, meta)?;
         Ok(Unfinished(Stage::Draft(name, Box::new(Pass::run(draft, frozen, base)?))))
     }
 }
 
-/// Goes through the pieces of the last snapshot: each is used again, or its rows are written anew.
+/// Goes through the pieces of the last snapshot: each is used again, is added to, or its rows are written anew.
 pub(super) struct Pass<'a> {
     draft: Draft,
     frozen: &'a Frozen,
     /// Where rows begin that are still to be written.
     unwritten: Option<Key>,
+    may_add: bool,
+    folded: usize,
 }
 
 impl Pass<'_> {
     /// Gives the draft all rows of the view, which must not be older than `base`.
     pub(super) fn run(draft: Draft, frozen: &Frozen, base: Option<&Base>) -> Result<Draft, SnapshotError> {
         let old = base.map_or(&[][..], |base| &base.file.pieces);
-        let mut pass = Pass { draft, frozen, unwritten: old.is_empty().then_some(Key::LOWEST) };
+        let may_add = base.is_some_and(|base| base.next_version() == format::VERSION);
+        let mut pass = Pass { draft, frozen, unwritten: old.is_empty().then_some(Key::LOWEST), may_add, folded: 0 };
         pass.over(old, Key::LOWEST, None, base.map(|base| base.moment))?;
         pass.write_until(None)?;
         Ok(pass.draft)
@@ -113,17 +130,30 @@ impl Pass<'_> {
         for (index, piece) in pieces.iter().enumerate() {
             let start = if index == 0 { from } else { piece.first };
             let end = pieces.get(index + 1).map(|next| &next.first).or(to);
-            let stands_in = piece.bundle.is_none() && self.frozen.has_only(&piece.hash, &start, end)?;
-            if stands_in || since.is_some_and(|moment| !self.frozen.is_changed_since(moment, &start, end)) {
+            let stands_in = piece.bundle.is_none() && self.frozen.has_only(piece.whole_hash(), &start, end)?;
+            if stands_in && piece.additions.is_some() && self.folded < FOLDED_MAX {
+                self.folded += 1;
+                self.unwritten.get_or_insert(start);
+            } else if stands_in || since.is_some_and(|moment| !self.frozen.is_changed_since(moment, &start, end)) {
                 self.write_until(Some(&start))?;
                 self.draft.lean_on(piece, stands_in && end.is_some_and(|end| end.tag() == piece.first.tag()))?;
             } else if piece.bundle.is_some() {
                 self.over(&piece.unfolded()?, start, end, None)?;
+            } else if let Some(rows) = self.added_to(piece, &start, end) {
+                self.write_until(Some(&start))?;
+                self.draft.add_to(piece, &rows)?;
             } else {
                 self.unwritten.get_or_insert(start);
             }
         }
         Ok(())
+    }
+
+    /// The rows that came up in the range of a piece, if nothing else has changed there and they make an addition.
+    fn added_to(&self, piece: &Piece, from: &Key, to: Option<&Key>) -> Option<Vec<(Key, Value)>> {
+        let to = to.filter(|to| self.may_add && to.tag() == piece.first.tag())?;
+        let rows = self.frozen.added_to(piece.whole_hash(), from, to, piece.room())?;
+        rows.iter().all(|(key, value)| *key > piece.first && value.len() <= VALUE_BYTES_MAX).then_some(rows)
     }
 
     fn write_until(&mut self, to: Option<&Key>) -> Result<(), SnapshotError> {

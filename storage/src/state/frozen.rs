@@ -1,5 +1,6 @@
 //! A view of one moment.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bravo_model::{Key, Read, Value};
@@ -97,6 +98,26 @@ impl Frozen {
         }
         let mut pages = view.reader.plain_in(&view.pages, from, to);
         Ok(pages.next().transpose()?.is_some_and(|page| page.is_untouched(hash)) && pages.next().is_none())
+    }
+
+    /// The rows of this range beside those of the piece with this hash. None if they are more than `rows_max`, or unless that
+    /// piece is the only page there and all its rows count.
+    pub(crate) fn added_to(&self, hash: &[u8; 32], from: &Key, to: &Key, rows_max: usize) -> Option<Vec<(Key, Value)>> {
+        let view = &*self.view;
+        let mut pages = view.reader.plain_in(&view.pages, from, Some(to));
+        let page = pages.next()?.ok().filter(|page| page.is_untouched(hash) && pages.next().is_none())?;
+        let (lowest, upper) = view.layers.split_last()?;
+        let mut slots: BTreeMap<_, _> = lowest.range(from, Some(to)).take(rows_max + 1).collect();
+        for (key, slot) in upper.iter().rev().flat_map(|layer| layer.range(from, Some(to))) {
+            // Only what the lowest layer overrules is marked in the page.
+            if slots.len() > rows_max || view.reader.position(&page, key).is_some() {
+                return None;
+            }
+            slots.insert(key, slot);
+        }
+        let rows = slots.iter().filter_map(|(key, slot)| Some((**key, (*slot).clone()?)));
+        // A page that cannot be read seems to have no key.
+        (slots.len() <= rows_max && self.health().is_ok()).then(|| rows.collect())
     }
 
     /// BLAKE3 over all rows, each as length and bytes of its key, then length and bytes of its

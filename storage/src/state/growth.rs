@@ -8,6 +8,8 @@ use super::store::StateStore;
 
 /// A snapshot is wanted for this part of the budget. What comes while it is written must fit in the last quarter.
 const PART: u64 = 3;
+/// About what the rows of a piece weigh.
+const PIECE_WEIGHT: u64 = 256 << 10;
 
 /// What the next snapshot would gain and cost, in bytes of memory.
 #[derive(Default)]
@@ -16,6 +18,8 @@ pub(super) struct Growth {
     added: u64,
     /// What the rows weigh that the last one wrote.
     written: u64,
+    /// Rows in pages that were changed or removed since. Each may have a piece written anew.
+    pub(super) killed: u64,
 }
 
 impl Growth {
@@ -26,16 +30,17 @@ impl Growth {
 }
 
 impl StateStore {
-    /// Whether a snapshot now would spare rows the way through the engine. Tables whose keys are hashes are written whole
-    /// each time, so none is wanted until about half of what it would write is new.
+    /// Whether a snapshot now would spare rows the way through the engine. Tables that change everywhere may be written
+    /// whole each time, so none is wanted until about half of what it would write is new.
     pub fn wants_snapshot(&self) -> bool {
-        let (Growth { added, written }, budget) = (&self.growth, self.options.memory_bytes_max);
-        self.bytes() > budget / 2 && *added > (budget / PART).max(written / 2)
+        let (Growth { added, written, killed }, budget) = (&self.growth, self.options.memory_bytes_max);
+        let again = if self.takes_additions() { killed.saturating_mul(PIECE_WEIGHT).min(*written) } else { *written };
+        self.bytes() > budget / 2 && *added > (budget / PART).max(again / 2)
     }
 
     /// The view for a snapshot that begins now.
     pub fn freeze_for_snapshot(&mut self) -> Frozen {
-        self.growth.added = 0;
+        (self.growth.added, self.growth.killed) = (0, 0);
         self.freeze()
     }
 

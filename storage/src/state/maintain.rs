@@ -44,14 +44,18 @@ impl StateStore {
     pub fn give_back(&mut self, before: u64) {
         self.growth.note(before, self.bytes());
         self.keep_pace(before);
-        let crowded = self.options.memory_bytes_max.saturating_add(self.options.memory_bytes_max / 4);
-        while self.bytes() > before.max(crowded) {
+        while self.bytes() > before.max(self.crowded()) {
             // A step among rows that all stay moves none, and the next one goes on behind them.
             let done = self.maintain();
             if done.merged_rows + done.spilled_rows == 0 && !(self.is_settled() && self.is_making_room()) {
                 break;
             }
         }
+    }
+
+    /// A quarter beyond the budget.
+    pub(super) fn crowded(&self) -> u64 {
+        self.options.memory_bytes_max.saturating_add(self.options.memory_bytes_max / 4)
     }
 
     /// While memory is short, a writer makes room for what it added, as far as that needs no write. Else a fast one would outrun
@@ -166,7 +170,7 @@ impl StateStore {
 
     fn renew(&mut self) {
         for _ in 0..RENEW_BATCH {
-            match self.has_stale_pages().then(|| self.renew_stale()) {
+            match (self.has_stale_pages() && !self.has_outgrown_pages()).then(|| self.renew_stale()) {
                 Some(Ok(false)) => {}
                 Some(Err(error)) => return self.reader.poison(error),
                 Some(Ok(true)) | None => return,

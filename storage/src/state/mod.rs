@@ -13,12 +13,14 @@
 //! engine's files costs time and never data. A call of the engine that fails, be it a read or a write,
 //! poisons the store ([`StateStore::health`]); it is then thrown away and rebuilt.
 
+mod adopt;
 mod bundles;
 mod changes;
 mod drain;
 mod engine;
 mod engine_memory;
 mod engine_sled;
+mod filter;
 mod frozen;
 mod gaps;
 mod growth;

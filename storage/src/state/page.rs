@@ -133,6 +133,12 @@ impl Page {
         self.raw.len() + size_of_val(&*self.values) + self.keys.as_ref().map_or(0, |keys| keys.heap_bytes() as usize)
     }
 
+    /// The rows of a piece. A page of the engine has no keys, and gives none.
+    pub(crate) fn keyed(&self) -> impl Iterator<Item = (Key, &[u8])> {
+        let values = self.values.iter().map(|range| &self.raw[range.start as usize..range.end as usize]);
+        self.keys.iter().flat_map(|keys| keys.iter()).zip(values)
+    }
+
     /// The value at `position`.
     pub(crate) fn value(&self, position: usize) -> Option<Value> {
         let range = self.values.get(position)?;

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use bravo_model::Key;
 
 use super::engine::EngineError;
+use super::filter::Filter;
+use super::hint::Hint;
 use super::page::PageId;
 use super::page_keys::PageKeys;
 use super::saved::SavedPiece;
@@ -15,6 +17,10 @@ use super::saved::SavedPiece;
 const META_OVERHEAD: u64 = 256;
 /// And what is kept for a piece here, in the snapshot's index and among the changes.
 const PIECE_OVERHEAD: u64 = 384;
+/// Moving a piece to the engine costs about as much as so many reads of it.
+const BUSY_READS: usize = 3;
+/// Most of reading a piece of so many rows is work on their keys, which the engine's pages do not have.
+const BUSY_ROWS: usize = 1_024;
 
 /// One page as the index knows it.
 #[derive(Clone)]
@@ -25,12 +31,16 @@ pub(super) struct PageMeta {
     first: Key,
     /// Its last key; or where the next piece begins, while its keys are not known.
     end: Bound<Key>,
-    /// Those of a piece are read when a row in its range is first written or removed.
+    /// Those of a piece are read when one of its rows is first changed or removed, and kept if there is room.
     keys: Option<Arc<PageKeys>>,
-    /// A bit for each row; empty while the keys are not known.
+    /// Made in their place when another key of its range is written.
+    filter: Option<Arc<Filter>>,
+    /// A bit for each row; empty while all count.
     dead: Box<[u64]>,
     rows: usize,
     live: usize,
+    /// How often the cache did not have it. Readers on several threads may lose a count.
+    misses: Hint,
 }
 
 impl PageMeta {
@@ -38,7 +48,18 @@ impl PageMeta {
     pub(super) fn new(id: PageId, keys: &[Key]) -> Self {
         let (first, rows) = (keys.first().copied().unwrap_or(Key::LOWEST), keys.len());
         let end = Bound::Included(first);
-        let mut page = Self { id, piece: None, first, end, keys: None, dead: [].into(), rows, live: rows };
+        let mut page = Self {
+            id,
+            piece: None,
+            first,
+            end,
+            keys: None,
+            filter: None,
+            dead: [].into(),
+            rows,
+            live: rows,
+            misses: Hint::default(),
+        };
         page.learn(Arc::new(PageKeys::new(keys)));
         page
     }
@@ -50,7 +71,27 @@ impl PageMeta {
 
     fn unread(id: PageId, first: Key, end: Bound<Key>, piece: Arc<dyn SavedPiece>) -> Self {
         let rows = piece.rows();
-        Self { id, piece: Some(piece), first, end, keys: None, dead: [].into(), rows, live: rows }
+        Self {
+            id,
+            piece: Some(piece),
+            first,
+            end,
+            keys: None,
+            filter: None,
+            dead: [].into(),
+            rows,
+            live: rows,
+            misses: Hint::default(),
+        }
+    }
+
+    /// The page of a piece that has the rows of this one, and those with these keys.
+    pub(super) fn grown(&self, end: Key, piece: Arc<dyn SavedPiece>, added: &[Key]) -> Self {
+        let mut filter = self.filter.clone();
+        if let Some(filter) = filter.as_mut().map(Arc::make_mut) {
+            added.iter().for_each(|key| filter.add(key));
+        }
+        Self { filter, ..Self::of_piece(self.first, end, piece) }
     }
 
     /// A member of this bundle, by the keys of its list and the value at that position.
@@ -71,15 +112,46 @@ impl PageMeta {
         self.keys.is_none() && self.members().is_some()
     }
 
-    /// Whether it is the piece with this hash, and nothing in its range was written to.
+    pub(super) fn has_all_rows(&self) -> bool {
+        self.live == self.rows
+    }
+
+    /// Its piece, if no row of that was changed or removed. Memory may have other rows of its range.
+    pub(super) fn untouched(&self) -> Option<&Arc<dyn SavedPiece>> {
+        self.piece.as_ref().filter(|_| self.has_all_rows())
+    }
+
+    /// Whether that is the piece with this hash.
     pub(super) fn is_untouched(&self, hash: &[u8; 32]) -> bool {
-        self.keys.is_none() && self.piece.as_ref().is_some_and(|piece| piece.hash() == hash)
+        self.untouched().is_some_and(|piece| piece.hash() == hash)
+    }
+
+    pub(super) fn note_miss(&self) {
+        self.misses.set(BUSY_READS.min(self.misses.get() + 1));
+    }
+
+    /// Whether it is a piece that is read again and again, and would take no more memory in the engine.
+    fn is_busy(&self) -> bool {
+        self.piece.is_some() && self.keys.is_some() && self.rows >= BUSY_ROWS && self.misses.get() >= BUSY_READS
+    }
+
+    /// Whether it has a filter which rules this key out.
+    pub(super) fn lacks(&self, key: &Key) -> bool {
+        self.filter.as_ref().is_some_and(|filter| filter.lacks(key))
+    }
+
+    /// The row at this position, which counted, no longer does.
+    pub(super) fn kill(&mut self, position: usize) {
+        if self.dead.is_empty() {
+            self.dead = vec![0; self.rows.div_ceil(64)].into();
+        }
+        self.dead[position / 64] |= 1 << (position % 64);
+        self.live -= 1;
     }
 
     fn learn(&mut self, keys: Arc<PageKeys>) {
         self.end = Bound::Included(keys.len().checked_sub(1).map_or(self.first, |last| keys.key(last)));
-        self.dead = vec![0; keys.len().div_ceil(64)].into();
-        self.keys = Some(keys);
+        (self.keys, self.filter) = (Some(keys), None);
     }
 
     pub(super) fn first(&self) -> &Key {
@@ -137,16 +209,19 @@ impl PageMeta {
 
     fn bytes(&self) -> u64 {
         let overhead = META_OVERHEAD + if self.piece.is_some() { PIECE_OVERHEAD } else { 0 };
-        overhead + self.keys.as_ref().map_or(0, |keys| keys.heap_bytes()) + self.dead.len() as u64 * 8
+        let keys = self.keys.as_ref().map_or(0, |keys| keys.heap_bytes());
+        overhead + keys + self.filter.as_ref().map_or(0, |filter| filter.bytes()) + self.dead.len() as u64 * 8
     }
 }
 
 /// What became of a page when one of its rows was killed.
 pub(super) enum Killed {
-    /// The key is in no page.
+    /// It did not count before.
     Absent,
     /// The page lives on.
     Row,
+    /// It does, and would be read faster from the engine.
+    Busy,
     /// The page has few live rows left; this is its first key.
     Sparse(Key),
     /// It was the last row of the page with this first key.
@@ -265,24 +340,32 @@ impl PageIndex {
         }
     }
 
+    /// From now on that page has a filter of these keys, which are its own.
+    pub(super) fn filter(&mut self, first: &Key, keys: &PageKeys) {
+        if let Some(mut page) = self.remove(first) {
+            page.filter.get_or_insert_with(|| Arc::new(Filter::of(keys.iter())));
+            self.insert(page);
+        }
+    }
+
     /// Reads the page that begins with `first` from `copy` from now on, if that has the same bytes; answers whether it has.
     pub(super) fn relocate(&mut self, first: &Key, copy: Arc<dyn SavedPiece>) -> bool {
         let piece = self.tables[usize::from(first.tag())].get_mut(first).and_then(|page| page.piece.as_mut());
         piece.filter(|piece| piece.hash() == copy.hash()).map(|piece| *piece = copy).is_some()
     }
 
-    /// The row under `key` no longer counts. The keys of its page must be known.
-    pub(super) fn kill(&mut self, key: &Key) -> Killed {
-        let table = &mut self.tables[usize::from(key.tag())];
-        let Some((_, page)) = table.range_mut(..=key).next_back() else { return Killed::Absent };
-        let position = page.keys.as_ref().and_then(|keys| keys.find(key).ok());
-        let Some(position) = position.filter(|position| page.is_live(*position)) else { return Killed::Absent };
-        page.dead[position / 64] |= 1 << (position % 64);
-        page.live -= 1;
+    /// The row at this position of the page that begins with `first` no longer counts.
+    pub(super) fn kill(&mut self, first: &Key, position: usize) -> Killed {
+        let page = self.tables[usize::from(first.tag())].get_mut(first);
+        let Some(page) = page.filter(|page| page.is_live(position)) else { return Killed::Absent };
+        let before = page.bytes();
+        page.kill(position);
+        self.bytes += page.bytes() - before;
         self.live -= 1;
         match page.live {
             0 => Killed::Page(page.first),
             _ if page.is_sparse() => Killed::Sparse(page.first),
+            _ if page.is_busy() => Killed::Busy,
             _ => Killed::Row,
         }
     }
@@ -298,7 +381,7 @@ mod tests {
         let mut index = PageIndex::default();
         index.insert(PageMeta::new(PageId::fresh(), &keys));
         for position in (3..130).chain(131..132).chain(190..200) {
-            index.kill(&keys[position]);
+            index.kill(&keys[0], position);
         }
         let page = index.at(&keys[0]).unwrap();
         for from in 0..=200 {

@@ -59,7 +59,8 @@ impl PageKeys {
             }
             Form::Front(starts.into())
         };
-        Self { prefix, tails: tails.into(), count: keys.len(), form }
+        // A copy, since the allocator keeps a block that shrinks by less than half.
+        Self { prefix, tails: tails.as_slice().into(), count: keys.len(), form }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -69,6 +70,11 @@ impl PageKeys {
     /// The key at `position`, which must be below [`Self::len`].
     pub(super) fn key(&self, position: usize) -> Key {
         Walk::new(self).key(position)
+    }
+
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = Key> {
+        let mut walk = Walk::new(self);
+        (0..self.count).map(move |position| walk.key(position))
     }
 
     /// The position of `key`, or of the first key above it.

@@ -91,6 +91,7 @@ impl PageReader {
         if let Some(page) = self.cache.get(meta.id) {
             return Ok(page);
         }
+        meta.note_miss();
         let page = Arc::new(self.read(meta.id, meta.piece(), rows)?);
         self.cache.insert(meta.id, page.clone());
         Ok(page)
@@ -99,6 +100,11 @@ impl PageReader {
     /// The page, past the cache: a whole pass must not push out what is hot.
     pub(super) fn page_uncached(&self, meta: &PageMeta) -> Result<Page, EngineError> {
         self.read(meta.id, meta.piece(), rows_of(meta)?)
+    }
+
+    /// A piece that is no page yet.
+    pub(super) fn read_piece(&self, piece: &Arc<dyn SavedPiece>) -> Result<Page, EngineError> {
+        self.read(PageId::fresh(), Some(piece), piece.rows())
     }
 
     /// The page from its piece of a snapshot, or else from the engine.
@@ -129,6 +135,7 @@ impl PageReader {
     pub(super) fn position(&self, meta: &PageMeta, key: &Key) -> Option<usize> {
         let found = match meta.keys() {
             Some(keys) => keys.find(key),
+            None if meta.lacks(key) => return None,
             None => self.keys(meta).map_err(|error| self.poison(error)).ok()?.find(key),
         };
         found.ok().filter(|position| meta.is_live(*position))

@@ -1,7 +1,7 @@
 //! Rows that the newest snapshot has need no other place.
 //!
-//! A piece of it whose rows have not changed since becomes a page: nothing is written, and not even its keys stay in
-//! memory. Pieces that hold rows of several tables never do. So small tables, which each command asks, and the ends of
+//! A piece of it becomes a page (see `adopt`): nothing is written, and not even its keys stay in memory.
+//! Pieces that hold rows of several tables never do. So small tables, which each command asks, and the ends of
 //! large ones, where rows are added, are always in memory.
 
 use std::collections::BTreeSet;
@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bravo_model::Key;
 
+use super::adopt::{Adopted, Offer, WORK_MAX};
 use super::changes::Moment;
 use super::engine::EngineError;
 use super::frozen::Frozen;
@@ -16,9 +17,6 @@ use super::layer::Layer;
 use super::page::Page;
 use super::page_index::PageMeta;
 use super::store::StateStore;
-
-/// Pieces whose rows one step lets go of.
-const PIECES_MAX: usize = 8;
 
 /// A snapshot, as a store sees it: all rows in pieces, in key order. A bundle counts as one piece.
 pub trait Saved: Send + Sync {
@@ -33,6 +31,9 @@ pub trait Saved: Send + Sync {
 
     /// The files that the pieces lie in.
     fn files(&self) -> BTreeSet<u64>;
+
+    /// Whether the next snapshot can add rows to its pieces without writing them again.
+    fn takes_additions(&self) -> bool;
 }
 
 /// Some neighbouring rows of a snapshot.
@@ -49,6 +50,9 @@ pub trait SavedPiece: Send + Sync {
     /// The member that a value of a bundle's list describes.
     fn member(&self, value: &[u8]) -> Result<Arc<dyn SavedPiece>, EngineError>;
 
+    /// If it is the piece with this hash and more rows: a small part of it that has all of those.
+    fn addition_to(&self, earlier: &[u8; 32]) -> Option<&dyn SavedPiece>;
+
     /// How many rows it has.
     fn rows(&self) -> usize;
 
@@ -63,6 +67,8 @@ pub(super) struct Newest {
     files: BTreeSet<u64>,
     /// Pieces that are not pages yet, the one that was written to longest ago last. Made when memory is short.
     open: Option<Vec<usize>>,
+    /// Pieces that have the rows of a page and more. Only once they are pages can the next snapshot add to them.
+    grown: Vec<usize>,
     /// First keys of pages whose files the snapshot has given up: their room on disk is free only when they go.
     stale: Vec<Key>,
 }
@@ -75,6 +81,19 @@ impl Newest {
     pub(super) fn note_if_stale(&mut self, page: &PageMeta) {
         if self.is_stale(page) {
             self.stale.push(*page.first());
+        }
+    }
+
+    fn note_if_outgrown(&mut self, page: &PageMeta) {
+        let Some(old) = page.untouched().filter(|_| !page.is_bundle() && self.snapshot.takes_additions()) else {
+            return;
+        };
+        for piece in self.piece_of(page.first())..self.snapshot.pieces() {
+            let new = self.snapshot.piece(piece);
+            if !page.reaches(&self.snapshot.first_key(piece)) || new.hash() == old.hash() || new.members().is_some() {
+                break;
+            }
+            self.grown.push(piece);
         }
     }
 
@@ -109,38 +128,57 @@ impl StateStore {
 
     /// `snapshot` has the rows of that moment. From now on its pieces stand in for rows that memory has no room for.
     pub fn saved(&mut self, snapshot: Arc<dyn Saved>, moment: Moment) {
-        let newest =
-            self.newest.insert(Newest { files: snapshot.files(), snapshot, moment, open: None, stale: Vec::new() });
-        self.pages.all().for_each(|page| newest.note_if_stale(page));
+        let (files, grown, stale) = (snapshot.files(), Vec::new(), Vec::new());
+        let newest = self.newest.insert(Newest { snapshot, moment, files, open: None, grown, stale });
+        for page in self.pages.all() {
+            newest.note_if_stale(page);
+            newest.note_if_outgrown(page);
+        }
+        newest.grown.dedup();
+    }
+
+    pub(super) fn takes_additions(&self) -> bool {
+        self.newest.as_ref().is_some_and(|newest| newest.snapshot.takes_additions())
+    }
+
+    /// Whether a snapshot now would write pieces whole that one after some more maintenance would only add to.
+    pub fn has_outgrown_pages(&self) -> bool {
+        self.newest.as_ref().is_some_and(|newest| !newest.grown.is_empty())
     }
 
     /// Whether rows are to go that the snapshot has. They go before the budget is used up: none can while the next snapshot
     /// is written, and what comes meanwhile needs room.
     pub(super) fn is_shedding(&self) -> bool {
         let has_pieces = |newest: &Newest| newest.open.as_ref().is_none_or(|open| !open.is_empty());
-        self.is_short_of_memory() && self.newest.as_ref().is_some_and(has_pieces)
+        self.has_outgrown_pages() || (self.is_short_of_memory() && self.newest.as_ref().is_some_and(has_pieces))
     }
 
     pub(super) fn is_short_of_memory(&self) -> bool {
         self.bytes() > self.options.memory_bytes_max / 4 * 3
     }
 
-    /// Lets go of the rows of some pieces, those that were written to longest ago; answers how many rows left memory.
+    /// Lets go of the rows of some pieces; answers how many rows left memory.
     pub(super) fn shed(&mut self) -> Result<usize, EngineError> {
-        let unlisted = self.newest.as_ref().filter(|newest| newest.open.is_none());
-        if let Some((open, newest)) = unlisted.map(|newest| self.open_pieces(newest)).zip(self.newest.as_mut()) {
-            newest.open = Some(open);
-        }
-        let (mut pieces, mut rows) = (0, 0);
-        while pieces < PIECES_MAX
+        let (mut work, mut rows) = (0, 0);
+        while work < WORK_MAX
             && self.is_shedding()
-            && let Some(piece) = self.newest.as_mut().and_then(|newest| newest.open.as_mut()?.pop())
+            && let Some(piece) = self.next_to_shed()
         {
-            if let Some(left) = self.close(piece)? {
-                (pieces, rows) = (pieces + 1, rows + left);
-            }
+            let done = self.close(piece)?;
+            (work, rows) = (work + done.work, rows + done.rows);
         }
         Ok(rows)
+    }
+
+    /// Those that have grown, then those that were written to longest ago.
+    fn next_to_shed(&mut self) -> Option<usize> {
+        if let Some(piece) = self.newest.as_mut()?.grown.pop() {
+            return Some(piece);
+        }
+        if let Some(unlisted) = self.newest.as_ref().filter(|newest| newest.open.is_none()) {
+            self.newest.as_mut()?.open = Some(self.open_pieces(unlisted));
+        }
+        self.newest.as_mut()?.open.as_mut()?.pop()
     }
 
     fn open_pieces(&self, newest: &Newest) -> Vec<usize> {
@@ -169,7 +207,7 @@ impl StateStore {
         let Some(first) = newest.stale.pop() else { return Ok(false) };
         let piece = newest.piece_of(&first);
         let Some(old) = self.stale_at(&first) else { return Ok(false) };
-        let is_untouched = old.keys().is_none();
+        let is_untouched = old.untouched().is_some();
         self.close(piece)?;
         let Some(old) = self.stale_at(&first) else { return Ok(!is_untouched) };
         if old.is_bundle() {
@@ -201,32 +239,12 @@ impl StateStore {
         value.map(|value| piece.member(&value)).transpose()
     }
 
-    /// Makes a page of a piece, in place of all that memory and other pages have of its range, unless its rows have changed.
-    /// Answers how many rows left memory. There must be one layer.
-    fn close(&mut self, piece: usize) -> Result<Option<usize>, EngineError> {
-        let Some(newest) = &self.newest else { return Ok(None) };
-        let Some(end) = newest.end_of(piece) else { return Ok(None) };
+    /// Makes a page of a piece, if it may become one.
+    fn close(&mut self, piece: usize) -> Result<Adopted, EngineError> {
+        let Some(newest) = &self.newest else { return Ok(Adopted::default()) };
+        let Some(end) = newest.end_of(piece) else { return Ok(Adopted::default()) };
         let first = newest.snapshot.first_key(piece);
-        if self.changes.is_changed(&first, Some(&end), newest.moment) {
-            return Ok(None);
-        }
-        let page = PageMeta::of_piece(first, end, newest.snapshot.piece(piece));
-        for edge in [&first, &end] {
-            if self.pages.covering(edge).is_some_and(|other| other.first() < edge) {
-                self.unfold(edge)?;
-            }
-        }
-        let others = self.pages.overlapping(&first, Some(&end));
-        let others: Vec<_> = others.map(|other| (*other.first(), other.lies_within(&first, &end))).collect();
-        for (other, lies_within) in others {
-            if lies_within {
-                self.forget_page(&other);
-            } else {
-                // Pages do not overlap, so the rest of its rows goes back to memory.
-                self.restore(&other)?;
-            }
-        }
-        Arc::make_mut(&mut self.pages).insert(page);
-        Ok(Some(self.active.remove_range(&first, &end)))
+        let is_changed = self.changes.is_changed(&first, Some(&end), newest.moment);
+        self.adopt(&Offer { first, end, piece: newest.snapshot.piece(piece), is_changed })
     }
 }

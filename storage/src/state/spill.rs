@@ -214,7 +214,11 @@ impl StateStore {
             let run = self.run(table, within, self.options.spill_batch, self.options.spill_bytes);
             plan.full = run.cut;
             self.sweep.saw(&run);
-            if run.rows.len() >= self.options.page_rows_min {
+            // The next snapshot adds a few small rows to a piece for far less.
+            let can_wait = self.takes_additions()
+                && page.untouched().is_some()
+                && run.rows.iter().map(|(_, value)| layer::weight_of(value)).sum::<u64>() < page_bytes as u64;
+            if run.rows.len() >= self.options.page_rows_min && !can_wait {
                 self.rewrite(page, run.rows, plan)?;
             }
             return Ok(true);

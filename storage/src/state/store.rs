@@ -16,6 +16,7 @@ use super::merge::Sources;
 use super::options::StateOptions;
 use super::page::PageId;
 use super::page_index::{Killed, PageIndex, PageMeta};
+use super::page_keys::PageKeys;
 use super::reader::PageReader;
 use super::saved::Newest;
 use super::spill::Sweep;
@@ -169,15 +170,20 @@ impl StateStore {
                 Err(error) => self.reader.poison(error),
             };
         }
-        if page.keys().is_none() {
-            let first = *page.first();
-            match self.reader.keys(page) {
-                Ok(keys) => Arc::make_mut(&mut self.pages).learn(&first, keys),
+        let first = *page.first();
+        let position = match page.keys() {
+            Some(keys) => keys.find(key).ok(),
+            None if page.lacks(key) => None,
+            None => match self.reader.keys(page) {
+                Ok(keys) => self.find_and_remember(&first, keys, key),
                 Err(error) => return self.reader.poison(error),
-            }
-        }
-        match Arc::make_mut(&mut self.pages).kill(key) {
+            },
+        };
+        let Some(position) = position else { return };
+        self.growth.killed += 1;
+        match Arc::make_mut(&mut self.pages).kill(&first, position) {
             Killed::Absent | Killed::Row => {}
+            Killed::Busy => self.move_to_engine(&first).unwrap_or_else(|error| self.reader.poison(error)),
             Killed::Sparse(first) => {
                 if self.sparse.back() != Some(&first) {
                     self.sparse.push_back(first);
@@ -185,6 +191,22 @@ impl StateStore {
             }
             Killed::Page(first) => self.forget_page(&first),
         }
+    }
+
+    /// Where `key` is among the keys of a page that was read for it. Keeps what spares the next such write a read.
+    fn find_and_remember(&mut self, first: &Key, keys: Arc<PageKeys>, key: &Key) -> Option<usize> {
+        let position = keys.find(key).ok();
+        if position.is_some() && self.has_room_for_keys() {
+            Arc::make_mut(&mut self.pages).learn(first, keys);
+        } else if position.is_none() && self.pages.bytes() < self.options.memory_bytes_max / 3 * 2 {
+            Arc::make_mut(&mut self.pages).filter(first, &keys);
+        }
+        position
+    }
+
+    /// Whether the index of pages may take the keys of more pieces. Their filters, a tenth of that, have room for longer.
+    pub(super) fn has_room_for_keys(&self) -> bool {
+        self.pages.bytes() < self.options.memory_bytes_max / 2
     }
 
     /// The page that begins with `first` is not needed any more.

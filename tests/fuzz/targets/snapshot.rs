@@ -14,8 +14,16 @@ use super::input::Input;
 type Rows = Vec<(Key, Value)>;
 /// A piece as the index has it: file, offset, bytes, rows, first key, hash.
 type Place = (Option<SnapshotName>, u64, u64, u64, Vec<u8>, [u8; 32]);
-/// And of a bundle: how many members it has, and their bytes by file.
-type Bundled = (u16, Vec<(Option<SnapshotName>, u64)>);
+
+/// What a line has beside its place.
+#[derive(serde::Serialize)]
+enum Extra {
+    Nothing,
+    /// How many members it has, and their bytes by file.
+    Bundled(u16, Vec<(Option<SnapshotName>, u64)>),
+    /// The hash of all frames, and the places of the additions.
+    Added([u8; 32], Vec<Place>),
+}
 
 /// A sound snapshot gives its rows, damage gives no others, and what is sent on to another node has the same.
 pub(super) fn snapshot(input: &[u8]) -> bool {
@@ -73,7 +81,8 @@ struct Made {
 
 /// Puts any pieces into a file with sound checksums: see `storage/src/snapshot/mod.rs`.
 fn make(input: &mut Input<'_>) -> Made {
-    let (version, meta) = (u32::from(input.byte() % 4), input.bytes());
+    let (version, meta) = (input.byte(), input.bytes());
+    let version = if version % 8 == 7 { 4 } else { u32::from(version % 4) };
     let mut header = [&b"BRAVOSNP"[..], &version.to_le_bytes(), &(meta.len() as u32).to_le_bytes(), meta].concat();
     let mut is_honest = !input.damage(&mut header) && version != 0;
     header.extend(crc32c::crc32c(&header).to_le_bytes());
@@ -95,11 +104,16 @@ fn make(input: &mut Input<'_>) -> Made {
     }
     is_honest &= rows.is_sorted_by(|one, next| one.0 < next.0);
     let mut lines = Vec::new();
-    while version == 3 && !places.is_empty() {
+    while version >= 3 && !places.is_empty() {
         let table = places.iter().take_while(|place| place.4.first() == places[0].4.first()).count();
         // The last piece that begins in a table may have rows of the next, and is in no bundle.
         lines.push(match usize::from(input.byte() % 4).min(table - 1) {
-            0 => (places.remove(0), None),
+            0 => (places.remove(0), Extra::Nothing),
+            count @ ..3 if version == 4 => {
+                let own = places.remove(0);
+                let hash = blake3::hash(&own.5).into();
+                (own, Extra::Added(hash, places.drain(..count).rev().collect()))
+            }
             count => {
                 let members: Vec<_> = places.drain(..count).collect();
                 let mut list: Vec<_> =
@@ -112,7 +126,7 @@ fn make(input: &mut Input<'_>) -> Made {
     // The first version has no index, and its hash covers all of the file.
     let (mut end, at, hashed) = match version {
         1 => (Vec::new(), rows.len(), bytes.clone()),
-        3 => (postcard::to_stdvec(&lines).unwrap(), bytes.len(), header),
+        3.. => (postcard::to_stdvec(&lines).unwrap(), bytes.len(), header),
         _ => (postcard::to_stdvec(&places).unwrap(), bytes.len(), header),
     };
     is_honest &= !input.damage(&mut end);
@@ -129,9 +143,9 @@ fn row(key: &[u8], value: &[u8]) -> Vec<u8> {
 }
 
 /// Adds the list of these members to the file, and gives their line of the index.
-fn bundle(members: &[Place], list: &[u8], file: &mut Vec<u8>) -> (Place, Option<Bundled>) {
+fn bundle(members: &[Place], list: &[u8], file: &mut Vec<u8>) -> (Place, Extra) {
     let (frame, rows) = (zstd::bulk::compress(list, 1).unwrap(), members.iter().map(|place| place.3).sum());
     let place = (None, file.len() as u64, frame.len() as u64, rows, members[0].4.clone(), blake3::hash(&frame).into());
     file.extend(frame);
-    (place, Some((members.len() as u16, vec![(None, members.iter().map(|place| place.2).sum())])))
+    (place, Extra::Bundled(members.len() as u16, vec![(None, members.iter().map(|place| place.2).sum())]))
 }

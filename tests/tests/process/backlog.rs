@@ -31,8 +31,7 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
         procs.ready(PATIENCE).await.unwrap();
     };
     start(&mut procs).await;
-    let urls = procs.addresses().into_iter().map(|node| format!("http://{node}"));
-    let client = urls.fold(Client::builder(), |builder, url| builder.server(url)).deadline(PATIENCE).build().unwrap();
+    let client = client_of(&procs);
 
     let jobs = short_or_long(700_000, 4_000_000);
     for first in (0..jobs).step_by(BATCH) {
@@ -66,6 +65,39 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
         }
     }
     assert_all_run(&mut procs).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unique_keys_beyond_memory_reach_a_node_that_was_away_and_hold_after_a_kill() {
+    const JOBS: usize = 160_000;
+    let config = "memory_bytes_max = 16_777_216\n[raft]\nsnapshot_log_bytes_max = 1_048_576\n".to_owned();
+    let mut procs = Procs::start(Options { config, ..Options::default() }).await.unwrap();
+    let client = client_of(&procs);
+    let job = |number: usize| NewJob::new("backlog").bytes(vec![0; 200]).unique_key(number.to_string());
+    let mut firsts = Vec::new();
+    for first in (0..JOBS).step_by(BATCH) {
+        let answers = client.enqueue((first..first + BATCH).map(job).collect(), None).await.unwrap();
+        firsts.push(answers[0].id.clone());
+        if first == JOBS / 4 {
+            procs.nodes[2].kill().unwrap();
+        }
+    }
+    procs.kill_all().unwrap();
+    procs.start_all().unwrap();
+    procs.ready(PATIENCE).await.unwrap();
+    let again = client.enqueue((0..JOBS).step_by(BATCH).map(job).collect(), None).await.unwrap();
+    assert_eq!(again.into_iter().map(|answer| answer.id).collect::<Vec<_>>(), firsts);
+    // The node that was away may still be catching up.
+    let began = Instant::now();
+    while let Err(error) = settled_digests(&procs).await {
+        assert!(began.elapsed() < PATIENCE && !error.to_string().contains("differ"), "{error}");
+    }
+    assert_all_run(&mut procs).await;
+}
+
+fn client_of(procs: &Procs) -> Client {
+    let urls = procs.addresses().into_iter().map(|node| format!("http://{node}"));
+    urls.fold(Client::builder(), |builder, url| builder.server(url)).deadline(PATIENCE).build().unwrap()
 }
 
 async fn assert_all_run(procs: &mut Procs) {

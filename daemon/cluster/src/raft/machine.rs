@@ -188,7 +188,7 @@ impl Machine {
         let view = state.freeze();
         state.divide(file.first_keys(), &view);
         state.saved(Arc::new(file.clone()), view.moment());
-        *self.newest.lock() = Some(Base { file, moment: view.moment(), may_bundle: rules.number >= rules::BUNDLES });
+        *self.newest.lock() = Some(Base { file, moment: view.moment(), rules: rules.number });
         drop(view);
         let now = bravo_model::view::now(&*state);
         let next_due = bravo_model::view::next_due(&*state);
@@ -335,7 +335,7 @@ impl SnapshotBuilder {
         let mut newest = self.newest.lock();
         if newest.as_ref().is_none_or(|newest| newest.file.name() <= file.name()) {
             state.saved(Arc::new(file.clone()), moment);
-            *newest = Some(Base { file: file.clone(), moment, may_bundle: self.replica.rules() >= rules::BUNDLES });
+            *newest = Some(Base { file: file.clone(), moment, rules: self.replica.rules() });
         }
     }
 }

@@ -100,12 +100,21 @@ impl Group {
         if self.replica.is_leader() {
             self.replica.clock.pull();
         }
+        !self.needs_snapshot() || self.raft.trigger().snapshot().await.is_ok()
+    }
+
+    fn needs_snapshot(&self) -> bool {
+        let (state, (bytes, time)) = (self.replica.state.read(), self.replica.usage.replay());
         // On a nearly full disk any snapshot helps: it lets old entries go.
         let least = if self.replica.disk_space.is_low() { 0 } else { *self.snapshot_log_bytes.start() };
+        let most = *self.snapshot_log_bytes.end();
+        if state.has_outgrown_pages() {
+            // It will cost far less soon, unless views keep maintenance from its work.
+            return is_snapshot_due((bytes / 2, time / 2), self.replica.bytes(), &(least..=most));
+        }
         // A store that wants one still waits for the least log, which followers that lag may need.
-        let most = if self.replica.state.read().wants_snapshot() { least } else { *self.snapshot_log_bytes.end() };
-        let is_due = is_snapshot_due(self.replica.usage.replay(), self.replica.bytes(), &(least..=most));
-        !is_due || self.raft.trigger().snapshot().await.is_ok()
+        let most = if state.wants_snapshot() { least } else { most };
+        is_snapshot_due((bytes, time), self.replica.bytes(), &(least..=most))
     }
 }
 

@@ -15,7 +15,7 @@ const ROWS: u32 = 10_000;
 /// A node that keeps next to nothing in memory, and its second snapshot of some 77 pieces.
 fn backlog(may_bundle: bool) -> (Node, SnapshotFile) {
     let mut node = Node::new(1_000);
-    node.may_bundle = may_bundle;
+    node.rules = if may_bundle { bravo_model::rules::BUNDLES } else { bravo_model::rules::OLDEST };
     node.put(LARGE, 0..ROWS);
     settled_snapshot(&mut node);
     let file = settled_snapshot(&mut node);

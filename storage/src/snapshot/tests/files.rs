@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use bravo_model::{Key, Txn, Value};
+use bravo_model::{Key, Txn, Value, rules};
 
 use super::super::*;
 use crate::snapshot::room::Room;
@@ -233,7 +233,7 @@ impl Pair {
         happens(&mut self.store);
         self.store.divide(file.first_keys(), &view);
         self.store.saved(Arc::new(file.clone()), view.moment());
-        self.base = Some(Base { file, moment: view.moment(), may_bundle: true });
+        self.base = Some(Base { file, moment: view.moment(), rules: rules::NEWEST });
         written
     }
 
@@ -245,7 +245,7 @@ impl Pair {
         let view = self.store.freeze();
         self.store.divide(file.first_keys(), &view);
         self.store.saved(Arc::new(file.clone()), view.moment());
-        self.base = Some(Base { file, moment: view.moment(), may_bundle: true });
+        self.base = Some(Base { file, moment: view.moment(), rules: rules::NEWEST });
     }
 
     /// What a start finds is what the store has, and so is what another node is sent.

@@ -1,6 +1,6 @@
 //! Snapshots that a store asks for.
 
-use bravo_model::Txn;
+use bravo_model::{Txn, rules};
 
 use super::node::*;
 
@@ -46,8 +46,13 @@ fn rows_that_come_and_go_ask_for_no_snapshot() {
 
 #[test]
 fn a_table_that_changes_everywhere_is_written_less_often_as_it_grows() {
-    let written = apply(&mut Node::new(BUDGET / 4), 500, |node, entry| {
-        node.put(1, (entry * 200..(entry + 1) * 200).map(|n| n.wrapping_mul(0x9e37_79b9)));
-    });
-    assert!(written.len() > 4 && written.iter().sum::<u64>() < 3 * written.last().unwrap(), "{written:?}");
+    for (rules, removed) in [(rules::BUNDLES, 0), (rules::NEWEST, 10)] {
+        let mut node = Node::new(BUDGET / 4);
+        node.rules = rules;
+        let written = apply(&mut node, 500, |node, entry| {
+            node.put(1, (entry * 200..(entry + 1) * 200).map(scattered));
+            (entry * removed..(entry + 1) * removed).for_each(|n| node.store.delete(&key(1, scattered(n))));
+        });
+        assert!(written.len() > 4 && written.iter().sum::<u64>() < 3 * written.last().unwrap(), "{written:?}");
+    }
 }

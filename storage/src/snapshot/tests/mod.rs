@@ -1,3 +1,4 @@
+mod additions;
 mod bundles;
 mod detached;
 mod files;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bravo_model::{Key, Read, Txn, Value};
+use bravo_model::{Key, Read, Txn, Value, rules};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -15,6 +15,11 @@ pub(super) const LARGE: u8 = 2;
 
 pub(super) fn key(tag: u8, n: u32) -> Key {
     Key::new(&[&[tag], n.to_be_bytes().as_slice()].concat())
+}
+
+/// Another number for each, in no order.
+pub(super) fn scattered(n: u32) -> u32 {
+    n.wrapping_mul(0x9e37_79b9)
 }
 
 /// Bytes that do not get smaller.
@@ -30,7 +35,7 @@ pub(super) struct Node {
     pub(super) engine: Arc<MemoryEngine>,
     pub(super) store: StateStore,
     pub(super) base: Option<Base>,
-    pub(super) may_bundle: bool,
+    pub(super) rules: u32,
     index: u64,
 }
 
@@ -44,7 +49,7 @@ impl Node {
         };
         let engine = Arc::new(MemoryEngine::new());
         let store = StateStore::new(engine.clone(), options);
-        Self { dir: tempfile::tempdir().unwrap(), engine, store, base: None, may_bundle: true, index: 0 }
+        Self { dir: tempfile::tempdir().unwrap(), engine, store, base: None, rules: rules::NEWEST, index: 0 }
     }
 
     pub(super) fn put(&mut self, tag: u8, rows: impl Iterator<Item = u32>) {
@@ -72,7 +77,7 @@ impl Node {
 
     fn keep(&mut self, file: SnapshotFile, moment: Moment) {
         self.store.saved(Arc::new(file.clone()), moment);
-        self.base = Some(Base { file, moment, may_bundle: self.may_bundle });
+        self.base = Some(Base { file, moment, rules: self.rules });
     }
 
     pub(super) fn snapshot(&mut self) -> SnapshotFile {

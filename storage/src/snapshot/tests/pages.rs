@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::FileExt;
 
-use bravo_model::{Key, Read, Txn, Value};
+use bravo_model::{Key, Read, Txn, Value, rules};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -50,7 +50,7 @@ fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_ma
     for seed in 0..std::env::var("BRAVO_STORE_SEEDS").map_or(12, |seeds| seeds.parse().unwrap()) {
         let (mut rng, mut plain) = (StdRng::seed_from_u64(seed), BTreeMap::new());
         let mut node = Node::new(200_000 + seed % 8 * 150_000);
-        node.may_bundle = seed % 6 != 0;
+        node.rules = *[rules::OLDEST, rules::BUNDLES].get(seed as usize % 6).unwrap_or(&rules::NEWEST);
         // Where less is written, more is bundled.
         let busy = if seed % 3 == 2 { 25 } else { 70 };
         let (mut held, mut in_pieces, mut in_engine, mut bundles) = (None, 0, 0, 0);
@@ -97,7 +97,7 @@ fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_ma
             in_pieces = in_pieces.max(node.store.spilled_pages().saturating_sub(node.engine.len()));
         }
         assert!(in_pieces > 5 && in_engine > 5, "too little in seed {seed}: {in_pieces} and {in_engine} pages");
-        assert_eq!(bundles > 0, node.may_bundle, "seed {seed}");
+        assert_eq!(bundles > 0, node.rules >= rules::BUNDLES, "seed {seed}");
         assert_eq!(all(&node.store), all(&plain), "seed {seed}");
         drop(held);
         plain.keys().for_each(|key| node.store.delete(key));
