@@ -55,11 +55,12 @@ def new_nodes_join_by_themselves_and_restart_no_other(release: Release) -> None:
 
 
 def a_node_that_lost_its_disk_comes_back_by_itself_under_a_new_id(release: Release) -> None:
-    before = release.members()
+    before = programs.until("all members", release.members)
     release.plane.run("kubectl", "delete", "--namespace", SPACE, "--wait=false", "pvc/data-bravo-2", "pod/bravo-2")
-    programs.until("the end of the old member", lambda: before["bravo-2"] not in release.members().values())
+    # No members are listed while one is down, which is not yet its end.
+    programs.until("the end of the old member", lambda: before["bravo-2"] not in (release.members() or before).values())
     programs.until("five nodes", lambda: release.has_members(5))
-    after = release.members()
+    after = programs.until("all members", release.members)
     assert {name for name in after if after[name] != before[name]} == {"bravo-2"}
 
 

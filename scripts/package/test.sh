@@ -18,6 +18,8 @@ fi
 wanted=${*:-archives debian docker npm python-wheel}
 made=$target/packages-test
 mkdir -p "$made"
+# Packages of another version would be taken for these.
+find "$made" -maxdepth 1 -type f -name '*bravo*' -delete
 
 kinds=()
 takes() {
