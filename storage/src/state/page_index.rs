@@ -47,19 +47,7 @@ impl PageMeta {
     /// A page of the engine.
     pub(super) fn new(id: PageId, keys: &[Key]) -> Self {
         let (first, rows) = (keys.first().copied().unwrap_or(Key::LOWEST), keys.len());
-        let end = Bound::Included(first);
-        let mut page = Self {
-            id,
-            piece: None,
-            first,
-            end,
-            keys: None,
-            filter: None,
-            dead: [].into(),
-            rows,
-            live: rows,
-            misses: Hint::default(),
-        };
+        let mut page = Self::bare(id, first, Bound::Included(first), rows);
         page.learn(Arc::new(PageKeys::new(keys)));
         page
     }
@@ -71,18 +59,12 @@ impl PageMeta {
 
     fn unread(id: PageId, first: Key, end: Bound<Key>, piece: Arc<dyn SavedPiece>) -> Self {
         let rows = piece.rows();
-        Self {
-            id,
-            piece: Some(piece),
-            first,
-            end,
-            keys: None,
-            filter: None,
-            dead: [].into(),
-            rows,
-            live: rows,
-            misses: Hint::default(),
-        }
+        Self { piece: Some(piece), ..Self::bare(id, first, end, rows) }
+    }
+
+    fn bare(id: PageId, first: Key, end: Bound<Key>, rows: usize) -> Self {
+        let (dead, misses) = ([].into(), Hint::default());
+        Self { id, piece: None, first, end, keys: None, filter: None, dead, rows, live: rows, misses }
     }
 
     /// The page of a piece that has the rows of this one, and those with these keys.
