@@ -1,6 +1,6 @@
 """Whether memory and cost stay level while a node fills with jobs of each kind. Needs Linux.
 
-python3 benches/kinds.py FOLDER_OF_PROGRAMS [--jobs N] [--only KIND...] [--port N]
+python3 benches/kinds.py FOLDER_OF_PROGRAMS [--jobs N] [--seconds N] [--only KIND...] [--port N]
 """
 
 import argparse
@@ -17,6 +17,7 @@ from cluster import QUEUE, Cluster
 Json = dict[str, Any]
 BATCH = 500
 PARTS = 5
+TURN_S = 30
 DAY_MS = 86_400_000
 PROJECTS = 50_000
 
@@ -63,7 +64,7 @@ def add(cluster: Cluster, kind: Kind, numbers: range) -> None:
         left -= len(jobs)
 
 
-def measure(cluster: Cluster, name: str, jobs: int) -> None:
+def measure(cluster: Cluster, name: str, jobs: int, seconds: int) -> None:
     part = jobs // PARTS
     for end in range(part, jobs + 1, part):
         before = cluster.cpu_seconds()
@@ -75,19 +76,21 @@ def measure(cluster: Cluster, name: str, jobs: int) -> None:
     queue = json.loads(cluster.bravo("queue", "get", QUEUE, "--output", "json"))
     print({state: queue[state] for state in ("ready", "scheduled", "blocked", "leased", "succeeded_total")})
     if queue["ready"]:
-        print(f"{name}: worked off at {cluster.work_off(30):.0f} jobs/s, with {cluster.memory_mib()} MiB", flush=True)
+        for _ in range(0, seconds, TURN_S):
+            print(f"{name}: worked off at {cluster.work_off(TURN_S):.0f} jobs/s, with {cluster.memory_mib()} MiB", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("programs", type=Path)
     parser.add_argument("--jobs", type=int, default=10_000_000)
+    parser.add_argument("--seconds", type=int, default=TURN_S, help="how long workers then take jobs")
     parser.add_argument("--only", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--port", type=int, default=17700)
     args = parser.parse_args()
     for name in args.only:
         with ExitStack() as stack:
-            measure(Cluster(args.programs.resolve(), args.port, 1, stack), name, args.jobs)
+            measure(Cluster(args.programs.resolve(), args.port, 1, stack), name, args.jobs, args.seconds)
 
 
 if __name__ == "__main__":

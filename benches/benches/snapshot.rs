@@ -1,9 +1,11 @@
-//! What a snapshot costs beside the rows that changed, by how many did not: with bundles and additions, and without.
+//! What a snapshot costs beside the rows that changed, by how many did not: under the rules that made it cheaper, and before.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bravo_model::{Key, Txn, Value, rules};
+use bravo_model::command::NewJob;
+use bravo_model::rules::{self, Rules};
+use bravo_model::{Command, Entry, Envelope, Key, Reply, Txn, Value, apply};
 use bravo_storage::snapshot::{Base, SnapshotName, SnapshotWriter};
 use bravo_storage::state::{MemoryEngine, SpillTable, StateOptions, StateStore};
 use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};
@@ -12,6 +14,8 @@ use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion
 static ROW: [u8; 128 << 10] = [0; 128 << 10];
 /// About as many jobs come between two snapshots of a node with default settings.
 const ADDED: u64 = 200_000;
+/// Jobs with unique keys that end before a snapshot.
+const ENDED: u64 = 20_000;
 
 struct Replica {
     folder: tempfile::TempDir,
@@ -19,6 +23,7 @@ struct Replica {
     base: Option<Base>,
     rules: u32,
     index: u64,
+    /// Scattered rows that were added or released.
     scattered: u64,
 }
 
@@ -43,6 +48,31 @@ impl Replica {
         let mut replica = Self::new(128 << 20, rules);
         (0..rows / ADDED).for_each(|_| replica.snapshot(ADDED));
         replica
+    }
+
+    /// Their keys are beyond its memory. The first tenth has ended, so releases are being swept. Only the model goes by `rules`.
+    fn with_unique_jobs(jobs: u64, rules: u32) -> Self {
+        let mut replica = Self::new(16 << 20, rules::NEWEST);
+        replica.ask([Command::Raise(Rules::of_number(rules))]);
+        let job = |number: u64| NewJob { unique_key: Some(number.to_string()), ..bravo_benches::job(8) };
+        for first in (0..jobs).step_by(ADDED as usize) {
+            replica.ask((first..first + ADDED).map(|number| Command::Enqueue(vec![job(number)])));
+            replica.snapshot(0);
+        }
+        (0..jobs / 10 / ENDED).for_each(|_| replica.end_jobs());
+        replica
+    }
+
+    fn ask(&mut self, commands: impl IntoIterator<Item = Command>) {
+        let commands = commands.into_iter().map(|command| Envelope::plain(command).encode()).collect();
+        let outcomes = apply(&mut self.store, 0, &Entry { at: 1_000, commands });
+        assert!(!outcomes.iter().any(|outcome| matches!(outcome.reply, Reply::Refused(_))));
+    }
+
+    fn end_jobs(&mut self) {
+        self.ask((self.scattered + 1..=self.scattered + ENDED).map(Command::Cancel));
+        self.scattered += ENDED;
+        self.snapshot(0);
     }
 
     /// Adds rows whose keys are hashes.
@@ -95,6 +125,14 @@ fn benches(c: &mut Criterion) {
                 b.iter(|| replica.snapshot(ADDED));
             });
         }
+    }
+    for (name, rules) in [("released at once", rules::NOTED_RELEASES - 1), ("released in order", rules::NOTED_RELEASES)]
+    {
+        let mut replica = None;
+        group.bench_function(name, |b| {
+            let replica = replica.get_or_insert_with(|| Replica::with_unique_jobs(1_000_000, rules));
+            b.iter(|| replica.end_jobs());
+        });
     }
     group.finish();
 }

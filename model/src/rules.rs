@@ -15,7 +15,7 @@
 //! | 7 | long answers under idempotency keys lie in the order of their time; the log has once what the jobs of an enqueue share |
 //! | 8 | no other rows; the files of snapshots may have bundles |
 //! | 9 | sub-workflows fail, finish and are kept in step with the workflow above; lists and what expressions read count as a command's work; the nodes' own leases are closed to projects; clean-ups wait for no backoff |
-//! | 10 | no other rows; the pieces of snapshots may have additions |
+//! | 10 | releases of unique keys are noted, and carried out later; the pieces of snapshots may have additions |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -85,6 +85,8 @@ pub(crate) const PROMPT_CLEAN_UPS: u32 = 9;
 
 /// From these rules on no node goes back to a version that cannot open snapshots with additions.
 pub const ADDITIONS: u32 = 10;
+/// From these rules on the rows of unique keys are removed in the order of their table.
+pub const NOTED_RELEASES: u32 = 10;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

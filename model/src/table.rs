@@ -35,6 +35,8 @@
 //! | 30 DUE | time 02 #q h16(project, key) | - | as the unique window |
 //! | 30 DUE | time 03 idempotency key | - | as the kept answer |
 //! | 40 UNIQUE | #q h16(project, key) | [`Unique`] | until the job is final, or its window ends |
+//! | 43 RELEASED | #q h16(project, key) | what ended for the key, and UNIQUE does not show yet | until the sweep comes by |
+//! | 0b UNIQUES | - | how many rows both have, and where that sweep is | for ever, from rules 10 on |
 //! | 41 KEPT | idempotency key | [`Kept`], or the time under which ANSWER has it | `kept_ms` |
 //! | 42 ANSWER | time idempotency key | a long [`Kept`] | as its key, if it came by rules 7 |
 //! | 30 DUE | time 04 wf | - | the workflow's deadline, then its removal |
@@ -197,6 +199,7 @@ pub mod tag {
     pub const LOANS: u8 = 0x08;
     pub const RULES: u8 = 0x09;
     pub const PAUSED: u8 = 0x0a;
+    pub const UNIQUES: u8 = 0x0b;
     pub const JOB: u8 = 0x10;
     pub const PAYLOAD: u8 = 0x11;
     pub const RESULT: u8 = 0x12;
@@ -218,6 +221,7 @@ pub mod tag {
     pub const UNIQUE: u8 = 0x40;
     pub const KEPT: u8 = 0x41;
     pub const ANSWER: u8 = 0x42;
+    pub const RELEASED: u8 = 0x43;
     pub const NODE: u8 = 0x50;
     pub const CLUSTER: u8 = 0x51;
     pub const DEFINITION: u8 = 0x52;

@@ -10,6 +10,7 @@ use crate::rules;
 use crate::state::State;
 use crate::table::{self, due, tag};
 use crate::txn::Key;
+use crate::unique::UniqueKey;
 
 impl State<'_> {
     pub(super) fn tick(&mut self) -> Reply {
@@ -49,10 +50,7 @@ impl State<'_> {
                     return Some(());
                 }
             }
-            due::UNIQUE => {
-                let (queue, hash) = what.split_first_chunk()?;
-                self.end_window(u32::from_be_bytes(*queue), hash.try_into().ok()?, at);
-            }
+            due::UNIQUE => self.end_window(UniqueKey::of_row(key)?, at),
             due::WORKFLOW => return self.workflow_due(u64::from_be_bytes(what.try_into().ok()?), at),
             due::TASK => self.task_due(table::due_task_of(what)?, at),
             due::SCHEDULE => self.schedule_due(what.try_into().ok()?, at),

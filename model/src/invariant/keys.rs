@@ -9,6 +9,8 @@ use crate::job::{Job, JobState, Place};
 use crate::row::{self, Kept, Lane, Slot, Unique, step};
 use crate::table::{self, due, tag};
 use crate::txn::Key;
+use crate::unique::release::{self, Release, Tally};
+use crate::unique::{UNTIL_REMOVED, UniqueKey};
 
 /// Of one order key, only the job whose turn it is is deliverable or leased, and it is not behind.
 pub(super) fn order_heads_only_move(census: &Census) -> Vec<String> {
@@ -148,28 +150,37 @@ pub(super) fn lanes_match(census: &Census) -> Vec<String> {
 /// A unique key without a window is held by a job that is not final and names it; one with a
 /// window has its end in DUE.
 pub(super) fn unique_points_back(census: &Census) -> Vec<String> {
-    let names = |job: &Job, key: &Key| {
-        let hash = job.unique_key.as_ref().map(|unique| table::h16(&[job.project.as_str(), unique]));
-        hash.is_some_and(|hash| table::by_key(tag::UNIQUE, job.keeping.queue_number, &hash) == *key)
-    };
-    let mut wrong = Vec::new();
-    let mut ends = BTreeSet::new();
+    let (mut wrong, mut ends, notes) = (Vec::new(), BTreeSet::new(), census.table(tag::RELEASED));
     for (key, value) in census.table(tag::UNIQUE) {
-        let Some(unique) = row::decode::<Unique>(&value) else { continue };
-        let job = census.jobs.get(&unique.seq);
-        match unique.until {
-            None if job.is_some_and(|job| names(job, &key) && !job.state.is_final()) => {}
-            Some(crate::unique::UNTIL_REMOVED) if job.is_some_and(|job| names(job, &key)) => {}
-            Some(until) if job.map_or(unique.ended.is_some(), |job| names(job, &key)) => {
-                ends.extend(key.as_slice().get(1..).map(|what| table::due(until, due::UNIQUE, what)));
-            }
-            _ => wrong.push(format!("UNIQUE {key:?} is held by job {} no more", unique.seq)),
+        let Some((key, unique)) = UniqueKey::of_row(&key).zip(row::decode::<Unique>(&value)) else { continue };
+        let releases: Vec<Release> = notes.get(&key.in_table(tag::RELEASED)).and_then(row::decode).unwrap_or_default();
+        let is_to_end = |&until: &_| until != UNTIL_REMOVED && !releases.contains(&Release::Window { until });
+        ends.extend(unique.until.filter(is_to_end).map(|until| key.due(until)));
+        let Some(unique) = release::after(unique, &releases, census.meta.now) else { continue };
+        let (job, names) = (census.jobs.get(&unique.seq), |job| UniqueKey::of_job(job) == Some(key));
+        let is_held = match unique.until {
+            None => job.is_some_and(|job| names(job) && !job.state.is_final()),
+            Some(UNTIL_REMOVED) => job.is_some_and(names),
+            Some(_) => job.map_or(unique.ended.is_some(), names),
+        };
+        if !is_held {
+            wrong.push(format!("{key:?} is held by job {} no more", unique.seq));
         }
     }
     let is_window = |key: &Key| table::split_due(key).is_some_and(|(_, kind, _)| kind == due::UNIQUE);
     let found = census.keys(tag::DUE).into_iter().filter(is_window).collect();
     wrong.extend(differences("DUE of UNIQUE", &ends, &found));
     wrong
+}
+
+/// Unique keys and the notes of their releases are counted, and notes are few.
+pub(super) fn unique_keys_are_counted(census: &Census) -> Vec<String> {
+    let tally: Option<Tally> = census.table(tag::UNIQUES).values().find_map(row::decode);
+    let is_counted = |unique: &Unique| tally.is_some_and(|tally| tally.counts(unique));
+    let keys = census.table(tag::UNIQUE).values().filter_map(row::decode).filter(is_counted).count() as u64;
+    let (tally, notes) = (tally.unwrap_or_default(), census.keys(tag::RELEASED).len() as u64);
+    let is_right = (keys, notes) == (tally.keys, tally.notes) && notes <= tally.notes_max();
+    if is_right { Vec::new() } else { vec![format!("{keys} keys and {notes} notes, but {tally:?}")] }
 }
 
 /// Kept answers are counted and will be forgotten.

@@ -34,7 +34,7 @@ pub struct Violation {
 type Invariant = (&'static str, fn(&Census) -> Vec<String>);
 
 /// Every invariant.
-const ALL: [Invariant; 33] = [
+const ALL: [Invariant; 34] = [
     ("rows_decode", jobs::rows_decode),
     ("one_place_per_job", jobs::one_place_per_job),
     ("index_rows_follow_from_jobs", jobs::index_rows_follow_from_jobs),
@@ -48,6 +48,7 @@ const ALL: [Invariant; 33] = [
     ("slots_match", keys::slots_match),
     ("lanes_match", keys::lanes_match),
     ("unique_points_back", keys::unique_points_back),
+    ("unique_keys_are_counted", keys::unique_keys_are_counted),
     ("kept_answers_are_counted", keys::kept_answers_are_counted),
     ("runs_are_counted", runs::runs_are_counted),
     ("parked_are_woken", runs::parked_are_woken),

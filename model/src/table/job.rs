@@ -11,7 +11,7 @@ pub fn by_queue(tag: u8, queue: u32) -> Key {
     key(tag, &[&queue.to_be_bytes()])
 }
 
-/// A table whose key is a queue's number and a hash: SLOT, HEAD, UNIQUE; the prefix of PARKED and TURN.
+/// A table whose key is a queue's number and a hash: SLOT, HEAD, UNIQUE, RELEASED; the prefix of PARKED and TURN.
 pub fn by_key(tag: u8, queue: u32, hash: &H16) -> Key {
     key(tag, &[&queue.to_be_bytes(), hash])
 }

@@ -67,9 +67,10 @@ use crate::id::Name;
 use crate::job::{FailedAttempt, Job, JobState, Payload};
 use crate::reply::Reply;
 use crate::restore::Restored;
-use crate::row::{self, Failures, Meta, Unique};
+use crate::row::{self, Failures, Meta};
 use crate::table::{self, tag};
 use crate::txn::{Key, Read, Value};
+use crate::unique::UniqueKey;
 use crate::workflow::Workflow;
 
 /// The state's clock.
@@ -80,9 +81,7 @@ pub fn now(rows: &impl Read) -> Time {
 /// Whether a job holds a unique key of a queue: a second one would be answered with it.
 pub fn is_claimed(rows: &impl Read, queue: &Name, project: &Name, key: &str) -> bool {
     let Some(number) = row::queue_number(rows, queue) else { return false };
-    let hash = table::h16(&[project.as_str(), key]);
-    let unique: Option<Unique> = row::read(rows, &table::by_key(tag::UNIQUE, number, &hash));
-    unique.is_some_and(|unique| unique.until.is_none_or(|until| until > now(rows)))
+    UniqueKey::new(number, project, key).held(rows, now(rows)).is_some()
 }
 
 /// The answer that is kept under an idempotency key; a refusal if another request came with it.

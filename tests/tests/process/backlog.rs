@@ -70,6 +70,7 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unique_keys_beyond_memory_reach_a_node_that_was_away_and_hold_after_a_kill() {
     const JOBS: usize = 160_000;
+    const FREED: usize = 20;
     let config = "memory_bytes_max = 16_777_216\n[raft]\nsnapshot_log_bytes_max = 1_048_576\n".to_owned();
     let mut procs = Procs::start(Options { config, ..Options::default() }).await.unwrap();
     let client = client_of(&procs);
@@ -82,11 +83,16 @@ async fn unique_keys_beyond_memory_reach_a_node_that_was_away_and_hold_after_a_k
             procs.nodes[2].kill().unwrap();
         }
     }
+    for id in &firsts[..FREED] {
+        client.cancel_job(&id.to_string()).await.unwrap();
+    }
     procs.kill_all().unwrap();
     procs.start_all().unwrap();
     procs.ready(PATIENCE).await.unwrap();
     let again = client.enqueue((0..JOBS).step_by(BATCH).map(job).collect(), None).await.unwrap();
-    assert_eq!(again.into_iter().map(|answer| answer.id).collect::<Vec<_>>(), firsts);
+    let again: Vec<_> = again.into_iter().map(|answer| answer.id).collect();
+    assert!(again[..FREED].iter().all(|id| !firsts.contains(id)), "the keys of cancelled jobs are free");
+    assert_eq!(again[FREED..], firsts[FREED..]);
     // The node that was away may still be catching up.
     let began = Instant::now();
     while let Err(error) = settled_digests(&procs).await {

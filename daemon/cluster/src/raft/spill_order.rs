@@ -48,6 +48,7 @@ pub fn tables() -> Vec<SpillTable> {
         SpillTable::last(tag::PARKED),
         SpillTable::last(tag::TURN),
         SpillTable::oldest(tag::UNIQUE),
+        SpillTable::oldest(tag::RELEASED),
         SpillTable::oldest(tag::HEAD),
         SpillTable::oldest(tag::SLOT),
         SpillTable::last(tag::RUN),
