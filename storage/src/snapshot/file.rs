@@ -72,6 +72,13 @@ impl SnapshotFile {
         Ok(temp::list(&temp::folder(dir, group))?.pop())
     }
 
+    /// What the files of a group's snapshots take, as far as they can be listed.
+    pub fn folder_bytes(dir: &Path, group: u32) -> u64 {
+        let folder = temp::folder(dir, group);
+        let names = temp::names(&folder, |_| {}).unwrap_or_default();
+        names.iter().filter_map(|name| name.path(&folder).metadata().ok()).map(|file| file.len()).sum()
+    }
+
     /// From now on a snapshot that was received is the newest one, and older ones are removed. Any other comes back as it
     /// is. Blocks.
     pub fn publish(self) -> Result<Self, SnapshotError> {

@@ -190,6 +190,8 @@ impl Machine {
         state.saved(Arc::new(file.clone()), view.moment());
         *self.newest.lock() = Some(Base { file, moment: view.moment(), rules: rules.number });
         drop(view);
+        // Back to one layer. Nobody else sees to that while the log is replayed.
+        state.maintain();
         let now = bravo_model::view::now(&*state);
         let next_due = bravo_model::view::next_due(&*state);
         drop(state);

@@ -6,12 +6,15 @@ use std::time::Duration;
 use bravo_common::config::Config;
 use bravo_common::ids::GroupId;
 use bravo_common::tasks::Tasks;
+use bravo_common::telemetry::events::CacheAsked;
 use bravo_storage::cache::DecodedPages;
+use bravo_storage::snapshot::SnapshotFile;
 use bravo_storage::state::{StateOptions, StateStore};
 use futures_util::{StreamExt, stream};
 use openraft::SnapshotPolicy;
 
-use super::disk::{Disk, cache_asked};
+use super::disk::Disk;
+use super::shares::Shares;
 use crate::events::Feed;
 use crate::free_log::ENTRIES_KEPT;
 use crate::heal::Healing;
@@ -38,11 +41,13 @@ pub(super) async fn start(
 ) -> anyhow::Result<Vec<Group>> {
     let raft = Arc::new(raft_config(config)?);
     let groups = u64::from(partitions) + 1;
-    let pages = Arc::new(DecodedPages::new(config.storage.cache_memory_bytes as usize / 2, cache_asked));
-    let start = async |id: GroupId| {
+    let asked = CacheAsked::counter(DecodedPages::CACHE, DecodedPages::TIER);
+    let pages = Arc::new(DecodedPages::counted_by(config.storage.cache_memory_bytes as usize / 2, asked));
+    let sizes = (0..=GroupId::from(partitions)).map(|id| SnapshotFile::folder_bytes(&disk.snapshots, id));
+    let shares = Shares::new(config.storage.memory_bytes_max, sizes);
+    let start = async |id: GroupId, memory_bytes_max| {
         let options = StateOptions {
-            // Until all groups run and share the memory by need; see `raft::maintenance`.
-            memory_bytes_max: config.storage.memory_bytes_max / groups,
+            memory_bytes_max,
             spill_order: spill_order::tables(),
             cache: pages.clone(),
             ..StateOptions::default()
@@ -60,18 +65,26 @@ pub(super) async fn start(
         };
         Group::start(replica, disk.log.group(id), network, options, tasks).await
     };
-    let try_start = async |id| if healing.is_suspect(id) { None } else { Some(start(id).await) };
-    let tries = stream::iter((0..=GroupId::from(partitions)).map(try_start));
-    let tried: Vec<_> = tries.buffered(RECOVERING_MAX).collect().await;
+    let try_start = async |id| {
+        let share = shares.take(id);
+        let tried = if healing.is_suspect(id) { None } else { Some(start(id, share).await) };
+        if let Some(Ok(group)) = &tried {
+            shares.give_back(share.saturating_sub(group.replica.state.read().bytes()));
+        }
+        (id, share, tried)
+    };
+    let tries = stream::iter(shares.order().into_iter().map(try_start));
+    let mut tried: Vec<_> = tries.buffered(RECOVERING_MAX).collect().await;
+    tried.sort_by_key(|(id, ..)| *id);
     // They know the members, from whom the others can be repaired.
-    let running: Vec<Group> = tried.iter().flatten().flatten().cloned().collect();
+    let running: Vec<Group> = tried.iter().flat_map(|(.., tried)| tried).flatten().cloned().collect();
     let mut groups = Vec::with_capacity(tried.len());
-    for (id, tried) in (0..).zip(tried) {
+    for (id, share, tried) in tried {
         groups.push(match tried {
             Some(Ok(group)) => group,
             failed => {
                 healing.repair_before_start(id, failed.and_then(Result::err), &running).await?;
-                start(id).await?
+                start(id, share).await?
             }
         });
     }

@@ -14,6 +14,7 @@ mod certificates;
 mod disk;
 mod groups;
 mod number;
+mod shares;
 
 use std::sync::{Arc, OnceLock};
 

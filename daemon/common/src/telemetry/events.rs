@@ -53,6 +53,13 @@ mod tests {
     }
 
     #[test]
+    fn the_counter_of_a_tier_tells_hits_from_misses() {
+        let text = recorded(|| [true, false, true].into_iter().for_each(CacheAsked::counter("payloads", "pages")));
+        assert!(text.contains(r#"bravo_cache_hits_total{cache="payloads",tier="pages"} 2"#), "{text}");
+        assert!(text.contains(r#"bravo_cache_misses_total{cache="payloads",tier="pages"} 1"#), "{text}");
+    }
+
+    #[test]
     fn what_alerts_look_at_is_zero_before_it_happens_first() {
         let text = recorded(|| RequestShed { reason: "bodies" }.emit());
         assert!(text.contains("bravo_requests_shed_total{reason=\"bodies\"} 1"), "{text}");

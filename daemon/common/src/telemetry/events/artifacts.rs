@@ -23,6 +23,13 @@ impl CacheAsked {
         let metric = if self.hit { metric::CACHE_HITS } else { metric::CACHE_MISSES };
         counter!(metric, "cache" => self.cache, "tier" => self.tier).increment(1);
     }
+
+    /// Counts the hits and misses of one tier without looking up a counter for each.
+    pub fn counter(cache: &'static str, tier: &'static str) -> Box<dyn Fn(bool) + Send + Sync> {
+        let [hits, misses] =
+            [metric::CACHE_HITS, metric::CACHE_MISSES].map(|name| counter!(name, "cache" => cache, "tier" => tier));
+        Box::new(move |hit| if hit { hits.increment(1) } else { misses.increment(1) })
+    }
 }
 
 /// Something happened to chunks of artifacts on this node.
