@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bravo_model::command::NewJob;
 use bravo_model::rules::{self, Rules};
-use bravo_model::{Command, Entry, Envelope, Key, Reply, Txn, Value, apply};
+use bravo_model::{Command, Entry, Envelope, Key, Read, Reply, Txn, Value, apply};
 use bravo_storage::snapshot::{Base, SnapshotName, SnapshotWriter};
 use bravo_storage::state::{MemoryEngine, SpillTable, StateOptions, StateStore};
 use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};
@@ -77,9 +77,8 @@ impl Replica {
 
     /// Adds rows whose keys are hashes.
     fn scatter(&mut self, rows: u64) {
-        for number in (self.scattered..self.scattered + rows).map(u64::to_be_bytes) {
-            let key = Key::new(&[&[0], &blake3::hash(&number).as_bytes()[..16]].concat());
-            self.store.put(key, Value::copy_from_slice(&number));
+        for number in self.scattered..self.scattered + rows {
+            self.store.put(scattered_key(number), Value::copy_from_slice(&number.to_be_bytes()));
         }
         self.scattered += rows;
     }
@@ -98,6 +97,28 @@ impl Replica {
         self.base = Some(Base { file, moment, rules: self.rules });
         while self.store.maintain().more {}
     }
+}
+
+fn scattered_key(number: u64) -> Key {
+    Key::new(&[&[0], &blake3::hash(&number.to_be_bytes()).as_bytes()[..16]].concat())
+}
+
+/// A store is opened, and asked for 5,000 keys that it has, or has not.
+fn reads_after_a_start(c: &mut Criterion) {
+    let (mut group, mut replica) = (c.benchmark_group("after a start"), None);
+    group.sample_size(10).sampling_mode(SamplingMode::Flat);
+    for (name, first) in [("old keys", 0), ("new keys", 1 << 40)] {
+        group.bench_function(name, |b| {
+            let replica = replica.get_or_insert_with(|| Replica::with_scattered(2_000_000, rules::NEWEST));
+            b.iter(|| {
+                let mut store = replica.store.successor();
+                store.limit_memory(16 << 20);
+                replica.base.as_ref().expect("a snapshot").file.fill(&mut store).expect("a sound snapshot");
+                (first..first + 5_000).filter_map(|number| store.get(&scattered_key(number))).count()
+            });
+        });
+    }
+    group.finish();
 }
 
 fn benches(c: &mut Criterion) {
@@ -137,5 +158,5 @@ fn benches(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches);
+criterion_group!(all, benches, reads_after_a_start);
 criterion_main!(all);

@@ -4,7 +4,7 @@ use std::io::{self, BufReader, Read};
 use std::ops::Range;
 use std::sync::Arc;
 
-use bravo_model::Key;
+use bravo_model::{Key, Value};
 
 use super::additions::{ADDITIONS_MAX, Additions};
 use super::bundle::Bundle;
@@ -14,6 +14,8 @@ use super::source::{Extent, Source};
 use crate::state::Page;
 
 const BUFFER_BYTES: usize = 64 << 10;
+/// The lengths of a key and a value.
+const ROW_BYTES_MIN: usize = 5;
 
 /// Some neighbouring rows as one zstd frame, in the file of the snapshot that wrote it.
 #[derive(Clone, Debug)]
@@ -99,16 +101,16 @@ impl Piece {
             let frames = std::iter::once(Ok(raw)).chain(self.added().iter().map(Self::raw));
             raw = frames.collect::<Result<Vec<_>, _>>()?.concat();
         }
-        let (mut keys, mut values) = split(&raw).ok_or_else(|| self.damaged("a piece ends inside a row"))?;
+        let raw = Value::from(raw);
+        let mut rows = split(&raw, self.row_count()).ok_or_else(|| self.damaged("a piece ends inside a row"))?;
         if self.additions.is_some() {
-            let mut rows: Vec<_> = keys.into_iter().zip(values).collect();
             rows.sort_by_key(|(key, _)| *key);
-            (keys, values) = rows.into_iter().unzip();
         }
-        if keys.first() != Some(&self.first) || !keys.is_sorted_by(|one, next| one < next) {
+        let begins_right = rows.first().is_some_and(|(key, _)| *key == self.first.as_slice());
+        if !begins_right || !rows.is_sorted_by(|one, next| one.0 < next.0) {
             return Err(self.damaged("its rows are out of order"));
         }
-        Ok(Page::of_rows(raw, &keys, values))
+        Ok(Page::of_rows(raw.clone(), &rows))
     }
 
     /// Its own frame, checked and decompressed.
@@ -142,14 +144,13 @@ fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 /// The keys of a piece's rows, and where their values are.
-fn split(raw: &[u8]) -> Option<(Vec<Key>, Vec<Range<u32>>)> {
-    let (mut keys, mut values, mut rest) = (Vec::new(), Vec::new(), raw);
+fn split(raw: &[u8], rows_expected: u64) -> Option<Vec<(&[u8], Range<u32>)>> {
+    let (mut rows, mut rest) = (Vec::with_capacity((raw.len() / ROW_BYTES_MIN).min(rows_expected as usize)), raw);
     while let Some((length, row)) = rest.split_first() {
         let (key, row) = row.split_at_checked(usize::from(*length)).filter(|(key, _)| key.len() <= Key::BYTES_MAX)?;
         let (length, row) = row.split_first_chunk()?;
         rest = row.get(u32::from_le_bytes(*length) as usize..)?;
-        keys.push(Key::new(key));
-        values.push((raw.len() - row.len()) as u32..(raw.len() - rest.len()) as u32);
+        rows.push((key, (raw.len() - row.len()) as u32..(raw.len() - rest.len()) as u32));
     }
-    Some((keys, values))
+    Some(rows)
 }

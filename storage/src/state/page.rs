@@ -59,9 +59,10 @@ pub struct Page {
 }
 
 impl Page {
-    /// The page of a snapshot's piece: ascending keys, and where in `raw` the value of each is.
-    pub(crate) fn of_rows(raw: Vec<u8>, keys: &[Key], values: Vec<Range<u32>>) -> Self {
-        Self { raw: raw.into(), values: values.into(), keys: Some(Arc::new(PageKeys::new(keys))) }
+    /// The page of a snapshot's piece: ascending keys, each with where in `raw` its value is.
+    pub(crate) fn of_rows(raw: Value, rows: &[(&[u8], Range<u32>)]) -> Self {
+        let keys = PageKeys::of_bytes(&rows.iter().map(|(key, _)| *key));
+        Self { raw, values: rows.iter().map(|(_, value)| value.clone()).collect(), keys: Some(Arc::new(keys)) }
     }
 
     /// Decompresses a zstd frame of at most `length` bytes.

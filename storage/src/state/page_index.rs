@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bravo_model::Key;
 
@@ -33,8 +34,8 @@ pub(super) struct PageMeta {
     end: Bound<Key>,
     /// Those of a piece are read when one of its rows is first changed or removed, and kept if there is room.
     keys: Option<Arc<PageKeys>>,
-    /// Made in their place when another key of its range is written.
-    filter: Option<Arc<Filter>>,
+    /// Made in their place when another key of its range is asked for or written.
+    filter: OnceLock<Arc<Filter>>,
     /// A bit for each row; empty while all count.
     dead: Box<[u64]>,
     rows: usize,
@@ -64,13 +65,13 @@ impl PageMeta {
 
     fn bare(id: PageId, first: Key, end: Bound<Key>, rows: usize) -> Self {
         let (dead, misses) = ([].into(), Hint::default());
-        Self { id, piece: None, first, end, keys: None, filter: None, dead, rows, live: rows, misses }
+        Self { id, piece: None, first, end, keys: None, filter: OnceLock::new(), dead, rows, live: rows, misses }
     }
 
     /// The page of a piece that has the rows of this one, and those with these keys.
     pub(super) fn grown(&self, end: Key, piece: Arc<dyn SavedPiece>, added: &[Key]) -> Self {
         let mut filter = self.filter.clone();
-        if let Some(filter) = filter.as_mut().map(Arc::make_mut) {
+        if let Some(filter) = filter.get_mut().map(Arc::make_mut) {
             added.iter().for_each(|key| filter.add(key));
         }
         Self { filter, ..Self::of_piece(self.first, end, piece) }
@@ -119,7 +120,7 @@ impl PageMeta {
 
     /// Whether it has a filter which rules this key out.
     pub(super) fn lacks(&self, key: &Key) -> bool {
-        self.filter.as_ref().is_some_and(|filter| filter.lacks(key))
+        self.filter.get().is_some_and(|filter| filter.lacks(key))
     }
 
     /// The row at this position, which counted, no longer does.
@@ -133,7 +134,7 @@ impl PageMeta {
 
     fn learn(&mut self, keys: Arc<PageKeys>) {
         self.end = Bound::Included(keys.len().checked_sub(1).map_or(self.first, |last| keys.key(last)));
-        (self.keys, self.filter) = (Some(keys), None);
+        (self.keys, self.filter) = (Some(keys), OnceLock::new());
     }
 
     pub(super) fn first(&self) -> &Key {
@@ -192,7 +193,7 @@ impl PageMeta {
     fn bytes(&self) -> u64 {
         let overhead = META_OVERHEAD + if self.piece.is_some() { PIECE_OVERHEAD } else { 0 };
         let keys = self.keys.as_ref().map_or(0, |keys| keys.heap_bytes());
-        overhead + keys + self.filter.as_ref().map_or(0, |filter| filter.bytes()) + self.dead.len() as u64 * 8
+        overhead + keys + self.filter.get().map_or(0, |filter| filter.bytes()) + self.dead.len() as u64 * 8
     }
 }
 
@@ -211,20 +212,26 @@ pub(super) enum Killed {
 }
 
 /// All pages of a store. Each has rows of one table.
-#[derive(Clone)]
 pub(super) struct PageIndex {
     tables: Box<[BTreeMap<Key, PageMeta>; 256]>,
     /// No page of the table ever had a greater key.
     tops: Box<[Key; 256]>,
     count: usize,
     live: usize,
-    bytes: u64,
+    /// Readers of the store add filters. Views never do, so none comes while the store copies its index.
+    bytes: AtomicU64,
+}
+
+impl Clone for PageIndex {
+    fn clone(&self) -> Self {
+        Self { tables: self.tables.clone(), tops: self.tops.clone(), bytes: self.bytes().into(), ..*self }
+    }
 }
 
 impl Default for PageIndex {
     fn default() -> Self {
         let (tables, tops) = (Box::new([const { BTreeMap::new() }; 256]), Box::new([Key::LOWEST; 256]));
-        Self { tables, tops, count: 0, live: 0, bytes: 0 }
+        Self { tables, tops, count: 0, live: 0, bytes: AtomicU64::new(0) }
     }
 }
 
@@ -240,7 +247,7 @@ impl PageIndex {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes.load(Ordering::Relaxed)
     }
 
     fn table(&self, key: &Key) -> &BTreeMap<Key, PageMeta> {
@@ -302,7 +309,7 @@ impl PageIndex {
         }
         self.count += 1;
         self.live += page.live;
-        self.bytes += page.bytes();
+        *self.bytes.get_mut() += page.bytes();
         self.tables[usize::from(page.first.tag())].insert(page.first, page);
     }
 
@@ -310,7 +317,7 @@ impl PageIndex {
         let page = self.tables[usize::from(first.tag())].remove(first)?;
         self.count -= 1;
         self.live -= page.live;
-        self.bytes -= page.bytes();
+        *self.bytes.get_mut() -= page.bytes();
         Some(page)
     }
 
@@ -322,12 +329,13 @@ impl PageIndex {
         }
     }
 
-    /// From now on that page has a filter of these keys, which are its own.
-    pub(super) fn filter(&mut self, first: &Key, keys: &PageKeys) {
-        if let Some(mut page) = self.remove(first) {
-            page.filter.get_or_insert_with(|| Arc::new(Filter::of(keys.iter())));
-            self.insert(page);
-        }
+    /// From now on `page`, which is one of this index, has a filter of these keys, which are its own.
+    pub(super) fn filter(&self, page: &PageMeta, keys: &PageKeys) {
+        page.filter.get_or_init(|| {
+            let filter = Filter::of(keys.iter());
+            self.bytes.fetch_add(filter.bytes(), Ordering::Relaxed);
+            Arc::new(filter)
+        });
     }
 
     /// Reads the page that begins with `first` from `copy` from now on, if that has the same bytes; answers whether it has.
@@ -342,7 +350,7 @@ impl PageIndex {
         let Some(page) = page.filter(|page| page.is_live(position)) else { return Killed::Absent };
         let before = page.bytes();
         page.kill(position);
-        self.bytes += page.bytes() - before;
+        *self.bytes.get_mut() += page.bytes() - before;
         self.live -= 1;
         match page.live {
             0 => Killed::Page(page.first),

@@ -32,16 +32,17 @@ enum Form {
 impl PageKeys {
     /// The keys in ascending order.
     pub(super) fn new(keys: &[Key]) -> Self {
-        let shared = match (keys.first(), keys.last()) {
-            (Some(first), Some(last)) => common_prefix(first.as_slice(), last.as_slice()),
-            _ => 0,
-        };
-        let prefix = keys.first().map_or(Key::new(&[]), |first| Key::new(&first.as_slice()[..shared]));
-        let rests = || keys.iter().map(|key| &key.as_slice()[shared..]);
-        let width = keys.first().map_or(0, |first| first.as_slice().len() - shared);
-        let same = keys.iter().all(|key| key.as_slice().len() - shared == width);
-        let (mut tails, mut starts) = (Vec::new(), Vec::new());
-        let form = if same && width <= SHORT {
+        Self::of_bytes(&keys.iter().map(Key::as_slice))
+    }
+
+    /// The same, by the bytes of each.
+    pub(super) fn of_bytes<'a>(keys: &(impl DoubleEndedIterator<Item = &'a [u8]> + ExactSizeIterator + Clone)) -> Self {
+        let first = keys.clone().next().unwrap_or_default();
+        let shared = common_prefix(first, keys.clone().next_back().unwrap_or_default());
+        let (prefix, width) = (Key::new(&first[..shared]), first.len() - shared);
+        let rests = || keys.clone().map(|key| &key[shared..]);
+        let (mut tails, mut starts) = (Vec::with_capacity(keys.len() * (2 + width)), Vec::new());
+        let form = if width <= SHORT && rests().all(|rest| rest.len() == width) {
             rests().for_each(|rest| tails.extend_from_slice(rest));
             Form::Plain(width)
         } else {

@@ -133,10 +133,18 @@ impl PageReader {
 
     /// Where `key` is in the page, if it still counts there.
     pub(super) fn position(&self, meta: &PageMeta, key: &Key) -> Option<usize> {
+        self.position_or(meta, key, |_| {})
+    }
+
+    /// The same. If the page was read for a key that it never had, `in_vain` gets its keys.
+    pub(super) fn position_or(&self, meta: &PageMeta, key: &Key, in_vain: impl FnOnce(&PageKeys)) -> Option<usize> {
         let found = match meta.keys() {
             Some(keys) => keys.find(key),
             None if meta.lacks(key) => return None,
-            None => self.keys(meta).map_err(|error| self.poison(error)).ok()?.find(key),
+            None => {
+                let keys = self.keys(meta).map_err(|error| self.poison(error)).ok()?;
+                keys.find(key).inspect_err(|_| in_vain(&keys))
+            }
         };
         found.ok().filter(|position| meta.is_live(*position))
     }
@@ -144,7 +152,11 @@ impl PageReader {
     /// The value under `key`, if the page has it.
     pub(super) fn get(&self, meta: &PageMeta, key: &Key) -> Option<Value> {
         let meta = &*self.plain(meta, key)?;
-        let position = self.position(meta, key)?;
+        self.value(meta, self.position(meta, key)?)
+    }
+
+    /// The value at a position of the page.
+    pub(super) fn value(&self, meta: &PageMeta, position: usize) -> Option<Value> {
         let value = self.page(meta).and_then(|page| value_of(meta.id, &page, position));
         value.map_err(|error| self.poison(error)).ok()
     }

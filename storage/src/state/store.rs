@@ -174,10 +174,14 @@ impl StateStore {
         let position = match page.keys() {
             Some(keys) => keys.find(key).ok(),
             None if page.lacks(key) => None,
-            None => match self.reader.keys(page) {
-                Ok(keys) => self.find_and_remember(&first, keys, key),
-                Err(error) => return self.reader.poison(error),
-            },
+            None => {
+                let Ok(keys) = self.reader.keys(page).map_err(|error| self.reader.poison(error)) else { return };
+                let Ok(position) = keys.find(key) else { return self.filter(page, &keys) };
+                if self.has_room_for_keys() {
+                    Arc::make_mut(&mut self.pages).learn(&first, keys);
+                }
+                Some(position)
+            }
         };
         let Some(position) = position else { return };
         self.growth.killed += 1;
@@ -193,15 +197,11 @@ impl StateStore {
         }
     }
 
-    /// Where `key` is among the keys of a page that was read for it. Keeps what spares the next such write a read.
-    fn find_and_remember(&mut self, first: &Key, keys: Arc<PageKeys>, key: &Key) -> Option<usize> {
-        let position = keys.find(key).ok();
-        if position.is_some() && self.has_room_for_keys() {
-            Arc::make_mut(&mut self.pages).learn(first, keys);
-        } else if position.is_none() && self.pages.bytes() < self.options.memory_bytes_max / 3 * 2 {
-            Arc::make_mut(&mut self.pages).filter(first, &keys);
+    /// A page of the index was read in vain. If there is room, a filter of its keys spares the next such read.
+    fn filter(&self, page: &PageMeta, keys: &PageKeys) {
+        if self.pages.bytes() < self.options.memory_bytes_max / 3 * 2 {
+            self.pages.filter(page, keys);
         }
-        position
     }
 
     /// Whether the index of pages may take the keys of more pieces. Their filters, a tenth of that, have room for longer.
@@ -224,9 +224,14 @@ impl StateStore {
     }
 
     /// The page and the position of a row that no layer has a word on.
+    #[inline]
     pub(super) fn spilled(&self, key: &Key) -> Option<(Cow<'_, PageMeta>, usize)> {
         let page = self.reader.plain(self.pages.covering(key)?, key)?;
-        self.reader.position(&page, key).map(|position| (page, position))
+        let position = match &page {
+            Cow::Borrowed(page) => self.reader.position_or(page, key, |keys| self.filter(page, keys)),
+            Cow::Owned(member) => self.reader.position(member, key),
+        };
+        Some((page, position?))
     }
 }
 
@@ -239,7 +244,8 @@ impl Read for StateStore {
         if let Some(slot) = self.slot(key) {
             return slot.as_ref().map(Cow::Borrowed);
         }
-        self.reader.get(self.pages.covering(key)?, key).map(Cow::Owned)
+        let (page, position) = self.spilled(key)?;
+        self.reader.value(&page, position).map(Cow::Owned)
     }
 
     fn scan(&self, from: &Key, to: &Key, visit: &mut dyn FnMut(&Key, &Value) -> bool) {

@@ -94,6 +94,36 @@ fn pieces_go_to_the_engine_if_their_rows_are_taken_in_no_order() {
 }
 
 #[test]
+fn a_piece_is_read_once_for_new_keys_even_while_a_view_is_held() {
+    let (mut node, _) = grown(rules::NEWEST, 100_000);
+    node.restart();
+    let (_view, pages, reads) = (node.store.freeze(), node.store.spilled_pages(), node.cache.reads());
+    let bytes = node.store.bytes();
+    assert!((200_000..202_000).all(|n| node.store.get(&key(1, scattered(n))).is_none()));
+    let reads = node.cache.reads() - reads;
+    assert!((pages / 2..pages + 10).contains(&reads), "{reads} reads of {pages} pages");
+    assert!(node.store.bytes() > bytes + 100_000, "the filters count as memory");
+    assert!((0..101_000).step_by(200).all(|n| node.store.contains(&key(1, scattered(n)))));
+}
+
+#[test]
+fn reads_make_no_more_filters_than_memory_has_room_for() {
+    let (mut node, _) = grown(rules::NEWEST, 100_000);
+    node.store.limit_memory(150_000);
+    node.restart();
+    let bytes = node.store.bytes();
+    assert!((200_000..200_300).all(|n| !node.store.contains(&key(1, scattered(n)))));
+    assert!((1..100_000).contains(&(node.store.bytes() - bytes)));
+}
+
+#[test]
+fn the_size_of_a_group_counts_the_files_that_its_snapshot_leans_on() {
+    let (node, file) = grown(rules::NEWEST, 40_000);
+    assert!(SnapshotFile::folder_bytes(node.dir.path(), GROUP) > file.row_bytes());
+    assert_eq!(SnapshotFile::folder_bytes(node.dir.path(), GROUP + 1), 0);
+}
+
+#[test]
 fn there_are_no_additions_until_all_nodes_can_read_them() {
     let (_node, file) = grown(rules::ADDITIONS - 1, 40_000);
     assert_eq!((additions_of(&file).count(), file.version, sent(&file).version), (0, 3, 2));

@@ -1,13 +1,16 @@
 //! What the tests of pages and bundles work with.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bravo_model::{Key, Read, Txn, Value, rules};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::super::*;
-use crate::state::{Frozen, LocalPages, MemoryEngine, Moment, SpillTable, StateOptions, StateStore};
+use crate::state::{
+    Frozen, LocalPages, MemoryEngine, Moment, Page, PageCache, PageId, SpillTable, StateOptions, StateStore,
+};
 
 pub(super) const GROUP: u32 = 5;
 /// The table whose rows have a kilobyte; those of the others have a few bytes.
@@ -29,10 +32,35 @@ pub(super) fn value(tag: u8, seed: u32) -> Value {
     bytes.into()
 }
 
+/// A cache that counts the pages which were read into it.
+pub(super) struct Counting(LocalPages, AtomicUsize);
+
+impl Counting {
+    pub(super) fn reads(&self) -> usize {
+        self.1.load(Ordering::Relaxed)
+    }
+}
+
+impl PageCache for Counting {
+    fn get(&self, id: PageId) -> Option<Arc<Page>> {
+        self.0.get(id)
+    }
+
+    fn insert(&self, id: PageId, page: Arc<Page>) {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        self.0.insert(id, page);
+    }
+
+    fn remove(&self, id: PageId) {
+        self.0.remove(id);
+    }
+}
+
 /// A store with its snapshots, as a node has them.
 pub(super) struct Node {
     pub(super) dir: tempfile::TempDir,
     pub(super) engine: Arc<MemoryEngine>,
+    pub(super) cache: Arc<Counting>,
     pub(super) store: StateStore,
     pub(super) base: Option<Base>,
     pub(super) rules: u32,
@@ -41,15 +69,16 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new(memory_bytes_max: u64) -> Self {
+        let cache = Arc::new(Counting(LocalPages::new(8), AtomicUsize::new(0)));
         let options = StateOptions {
             memory_bytes_max,
             spill_order: vec![SpillTable::last(LARGE), SpillTable::oldest(1)],
-            cache: Arc::new(LocalPages::new(8)),
+            cache: cache.clone(),
             ..StateOptions::default()
         };
         let engine = Arc::new(MemoryEngine::new());
         let store = StateStore::new(engine.clone(), options);
-        Self { dir: tempfile::tempdir().unwrap(), engine, store, base: None, rules: rules::NEWEST, index: 0 }
+        Self { dir: tempfile::tempdir().unwrap(), engine, cache, store, base: None, rules: rules::NEWEST, index: 0 }
     }
 
     pub(super) fn put(&mut self, tag: u8, rows: impl Iterator<Item = u32>) {
