@@ -53,6 +53,8 @@ impl Tier {
         std::fs::create_dir_all(&dir).with_context(|| format!("the cold tier's folder {}", dir.display()))?;
         let folder = LocalFileSystem::new_with_prefix(&dir)
             .with_context(|| format!("the cold tier's folder {}", dir.display()))?
+            // Before a file gets its name, since whatever has that name counts as a copy.
+            .with_fsync(true)
             .with_automatic_cleanup(true);
         let root = dir.canonicalize()?;
         Ok(Self { store: Arc::new(folder.clone()), folder: Some((folder, root)), archive_class: None })
@@ -73,7 +75,7 @@ impl Tier {
         self.store.put_opts(&path, PutPayload::from(form), options).await.map_err(told)?;
         let Some((folder, root)) = &self.folder else { return Ok(()) };
         let (file, root) = (folder.path_to_filesystem(&path).map_err(told)?, root.clone());
-        let synced = tokio::task::spawn_blocking(move || sync(&file, &root)).await;
+        let synced = tokio::task::spawn_blocking(move || sync_folders(&file, &root)).await;
         synced.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
 
@@ -87,9 +89,9 @@ impl Tier {
         }
     }
 
-    /// Whether a chunk is known to be there. It is not read.
+    /// Whether a chunk is known to be there. It is not read. An empty file, which a crash of an older build can leave, is none.
     pub(crate) async fn has(&self, name: &ColdName) -> bool {
-        self.store.head(&path_of(name)).await.is_ok()
+        self.store.head(&path_of(name)).await.is_ok_and(|found| found.size > 0)
     }
 
     /// Removes a chunk.
@@ -122,14 +124,10 @@ pub(crate) fn shared(section: &str, _config: &Cold, _bucket: &str) -> anyhow::Re
 /// An object, and when it was written, in seconds since 1970.
 pub(crate) type Listed = (ColdName, i64);
 
-/// The file, and the folders up to the root, which may be new.
-fn sync(file: &FilePath, root: &FilePath) -> std::io::Result<()> {
-    let mut at: Option<PathBuf> = Some(file.to_owned());
-    while let Some(path) = at.filter(|path| path.starts_with(root)) {
-        File::open(&path)?.sync_all()?;
-        at = path.parent().map(FilePath::to_owned);
-    }
-    Ok(())
+/// Those above a file, up to the root. The store syncs only the ones that this write made, not those of one that failed or runs beside it.
+fn sync_folders(file: &FilePath, root: &FilePath) -> std::io::Result<()> {
+    let mut folders = file.ancestors().skip(1).take_while(|folder| folder.starts_with(root));
+    folders.try_for_each(|folder| File::open(folder)?.sync_all())
 }
 
 fn told(error: object_store::Error) -> String {
@@ -143,12 +141,26 @@ mod tests {
 
     use super::*;
 
+    fn name() -> ColdName {
+        let id = VersionId { artifact: [1; 16], version: 1, made_at: 5 };
+        ColdName { partition: 2, id, stay: Stay { class: Class::Cold, since: 6 }, index: 0 }
+    }
+
+    #[tokio::test]
+    async fn an_empty_file_is_no_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let tier = Tier::open(&Cold::default(), dir.path()).unwrap();
+        tier.put(&name(), Bytes::from_static(b"abc")).await.unwrap();
+        assert!(tier.has(&name()).await);
+        std::fs::write(dir.path().join("cold").join(path_of(&name()).to_string()), "").unwrap();
+        assert!(!tier.has(&name()).await);
+    }
+
     #[tokio::test]
     async fn a_folder_keeps_what_was_put_and_lists_what_is_ours() {
         let dir = tempfile::tempdir().unwrap();
         let tier = Tier::open(&Cold::default(), dir.path()).unwrap();
-        let id = VersionId { artifact: [1; 16], version: 1, made_at: 5 };
-        let name = ColdName { partition: 2, id, stay: Stay { class: Class::Cold, since: 6 }, index: 0 };
+        let name = name();
         assert!(!tier.is_shared());
         assert_eq!(tier.get(&name).await.unwrap(), None);
         tier.put(&name, Bytes::from_static(b"abc")).await.unwrap();
