@@ -156,6 +156,32 @@ mod tests {
         assert!(!tier.has(&name()).await);
     }
 
+    /// The test runs itself again, in a process whose syncs all fail.
+    #[tokio::test]
+    async fn a_chunk_whose_sync_fails_gets_no_name() {
+        const FOLDER: &str = "FOLDER_WITHOUT_SYNC";
+        if let Some(dir) = std::env::var_os(FOLDER) {
+            let tier = Tier::open(&Cold::default(), dir.as_ref()).unwrap();
+            return println!("{}", tier.put(&name(), Bytes::from_static(b"abc")).await.unwrap_err());
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("cold").join(path_of(&name()).to_string());
+        // Otherwise the sync of a new folder would fail first.
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        let output = std::process::Command::new("fiu-run")
+            .args(["-x", "-f", "", "-c", "enable name=posix/io/sync/*,failinfo=5"])
+            .arg(std::env::current_exe().unwrap())
+            .args(["a_chunk_whose_sync_fails_gets_no_name", "--nocapture"])
+            .env(FOLDER, dir.path())
+            .output();
+        if output.is_err() && std::env::var_os("BRAVO_NO_ROOT").is_some_and(|value| value == "1") {
+            return eprintln!("*** LEFT OUT: a_chunk_whose_sync_fails needs fiu-run (BRAVO_NO_ROOT=1) ***");
+        }
+        let output = output.expect("fiu-run, which tests/setup.sh installs");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("Input/output error"), "{output:?}");
+        assert!(!file.exists());
+    }
+
     #[tokio::test]
     async fn a_folder_keeps_what_was_put_and_lists_what_is_ours() {
         let dir = tempfile::tempdir().unwrap();
