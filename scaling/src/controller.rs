@@ -316,7 +316,9 @@ impl Controller {
             self.is_rewritten |= state.events.learn(&self.events, middle, arrivals, &state.history, season);
             let rollup = state.history.push(arrivals);
             self.model.catch_up(state.learned());
-            state.near.learn(f64::from(arrivals), self.model.lead(), WINDOW);
+            // The model is not told of events, so their jumps say nothing against it.
+            let is_excused = state.events.is_settling(state.history.seen);
+            state.near.judge(f64::from(arrivals), self.model.lead(), WINDOW, is_excused);
             if let Some(rollup) = rollup {
                 state.far.learn(rollup, 2, 1);
                 let upper = quantile(&self.model.far(), state.far.level(1));

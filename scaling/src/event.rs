@@ -129,6 +129,11 @@ impl EventMemory {
         surplus.is_some()
     }
 
+    /// Whether events have begun or ended a short while before the tick `seen`, so that the model has yet to follow.
+    pub(crate) fn is_settling(&self, seen: u64) -> bool {
+        self.stretch.is_some_and(|stretch| seen <= stretch.from + SETTLE_TICKS || seen > stretch.until)
+    }
+
     /// Marks the events as over whose last tick was seen by `t`.
     pub(crate) fn close(&mut self, t: f64) {
         for outcome in &mut self.outcomes {

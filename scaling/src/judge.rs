@@ -76,6 +76,11 @@ fn loss(quantile: f64, came: f64) -> f64 {
 impl Judge {
     /// Takes in the arrivals of a step, and judges the bet whose window of `window` steps they end.
     pub fn learn(&mut self, arrivals: f64, lead: usize, window: usize) {
+        self.judge(arrivals, lead, window, false);
+    }
+
+    /// The same. A forecast that `is_excused` loses no more than the plain rule does.
+    pub(crate) fn judge(&mut self, arrivals: f64, lead: usize, window: usize, is_excused: bool) {
         self.recent.push_back(arrivals);
         while self.recent.len() > window {
             self.recent.pop_front();
@@ -84,8 +89,9 @@ impl Judge {
             let Some((ours, theirs)) = self.bets.pop_front() else { break };
             let came: f64 = self.recent.iter().sum();
             let below = came <= ours;
-            self.ours = self.ours * KEEP + loss(ours, came);
-            self.theirs = self.theirs * KEEP + loss(theirs, came);
+            let (our_loss, their_loss) = (loss(ours, came), loss(theirs, came));
+            self.ours = self.ours * KEEP + if is_excused { our_loss.min(their_loss) } else { our_loss };
+            self.theirs = self.theirs * KEEP + their_loss;
             self.covered += f64::from(u8::from(below));
             self.verdicts += 1.0;
             self.calibration.learn(below, self.verdicts / window as f64);

@@ -1,7 +1,7 @@
 //! Announced events, before a simulated pool.
 
 use bravo_scaling::sim::{Jobs, Making, Run, Trace, World, simulate};
-use bravo_scaling::{Behaviour, Controller, Event, Observation, Policy, Settings, State};
+use bravo_scaling::{Behaviour, Controller, Event, Observation, Past, Policy, Settings, State};
 
 const WORLD: World = World { boot_s: 60.0, late_s: 30.0, tick_s: 15.0, min: 0, max: 40 };
 
@@ -63,6 +63,33 @@ fn an_event_is_scored_by_what_came_and_one_that_is_larger_than_announced_is_foll
         assert!(f64::from(run.wishes[300]) > 4.0 * real.max(3.0), "{real}: {}", run.wishes[300]);
         controller.expect([]);
         assert_eq!(controller.outcomes(), []);
+    }
+}
+
+#[test]
+fn a_burst_sends_the_forecast_away_only_if_it_was_not_announced() {
+    let ticks_away = |boot_s: f64, announced: Option<(f64, f64)>| {
+        let settings = Settings { tick_s: 1.0, boot_s, service_s: 2.0, ..Settings::default() };
+        let usual = (0..300).map(|tick| (tick % 4 == 0).into()).collect();
+        let past = Past { ticks: usual, ..State::new(&settings).past(1.0) };
+        let mut controller = Controller::resume(settings.clone(), State::of_past(&settings, &past));
+        controller.expect(announced.map(|(from_s, until_s)| Event {
+            name: "sale".into(),
+            from_s,
+            until_s,
+            factor: 16.0,
+        }));
+        let seen = |t: u32| Observation {
+            t: t.into(),
+            arrivals: 5 * u32::from((43..55).contains(&t)),
+            ..Observation::default()
+        };
+        (0..300).filter(|t| controller.tick(&seen(*t)).fallback).count()
+    };
+    assert!(ticks_away(8.0, None) > 100);
+    assert!(ticks_away(8.0, Some((0.0, 1000.0))) > 100, "a long event excuses no burst in its middle");
+    for boot_s in [1.0, 3.0, 8.0, 20.0] {
+        assert_eq!(ticks_away(boot_s, Some((41.0, 61.0))), 0, "{boot_s}");
     }
 }
 

@@ -228,12 +228,7 @@ async fn an_announced_event_finds_its_agents_ready_under_another_leader_and_is_s
     let _agents = Agents(queue.clone());
     let procs = Procs::start(Options { config: config(&queue), ..Options::default() }).await.unwrap();
     let (node, path) = (procs.nodes[0].public, format!("/api/v1/scaling/{queue}"));
-    // The forecast's pace, also for the rule of Kubernetes: that may take over after the burst, and would shrink for nine minutes.
-    let at_once = json!({ "stabilisation_ms": 0, "period_ms": 0 });
-    let body = json!({
-        "min": 1, "max": 9, "mode": "act", "objective": { "start_delay_p95_ms": 5_000 },
-        "behaviour": { "up": at_once, "down": at_once },
-    });
+    let body = json!({ "min": 1, "max": 9, "mode": "act", "objective": { "start_delay_p95_ms": 5_000 } });
     let put = procs.rest.insist(&[node], Method::PUT, &path, Some(&body)).await.unwrap();
     assert!(put.is_ok(), "{:?}", put.body);
     within(Duration::from_secs(60), "the smallest pool is there", || async { workers(&procs).await.len() == 1 }).await;
