@@ -71,7 +71,7 @@ impl Piece {
     }
 
     /// Writes these rows, none of whose keys it has, together with its small additions.
-    pub(super) fn grow(&self, rows: &[(Key, Value)], file: &mut Frames) -> Result<Grown, SnapshotError> {
+    pub(super) fn grow(&self, rows: &[(Key, &Value)], file: &mut Frames) -> Result<Grown, SnapshotError> {
         let (mut kept, mut count, mut small) = (self.added(), rows.len() as u64, Vec::new());
         while let Some((last, earlier)) = kept.split_last().filter(|(last, _)| last.rows < 2 * count) {
             small.push(last.page()?);

@@ -91,7 +91,7 @@ impl Draft {
     }
 
     /// Uses a piece again, with these rows in its range.
-    pub(super) fn add_to(&mut self, piece: &Piece, rows: &[(Key, Value)]) -> Result<(), SnapshotError> {
+    pub(super) fn add_to(&mut self, piece: &Piece, rows: &[(Key, &Value)]) -> Result<(), SnapshotError> {
         if rows.is_empty() {
             return self.lean_on(piece, false);
         }

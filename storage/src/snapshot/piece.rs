@@ -1,5 +1,6 @@
 //! Pieces: neighbouring rows, compressed together. They are what a snapshot shares with the ones before it.
 
+use std::cmp::Ordering;
 use std::io::{self, BufReader, Read};
 use std::ops::Range;
 use std::sync::Arc;
@@ -104,10 +105,10 @@ impl Piece {
         let raw = Value::from(raw);
         let mut rows = split(&raw, self.row_count()).ok_or_else(|| self.damaged("a piece ends inside a row"))?;
         if self.additions.is_some() {
-            rows.sort_by_key(|(key, _)| *key);
+            rows.sort_by(|one, other| order(one.0, other.0));
         }
         let begins_right = rows.first().is_some_and(|(key, _)| *key == self.first.as_slice());
-        if !begins_right || !rows.is_sorted_by(|one, next| one.0 < next.0) {
+        if !begins_right || !rows.is_sorted_by(|one, next| order(one.0, next.0).is_lt()) {
             return Err(self.damaged("its rows are out of order"));
         }
         Ok(Page::of_rows(raw.clone(), &rows))
@@ -138,6 +139,15 @@ impl Piece {
     }
 }
 
+/// That of their bytes. The first sixteen mostly decide, which needs no call of `memcmp`.
+#[inline]
+fn order(one: &[u8], other: &[u8]) -> Ordering {
+    match one.first_chunk().zip(other.first_chunk()) {
+        Some((one, other)) if one != other => u128::from_be_bytes(*one).cmp(&u128::from_be_bytes(*other)),
+        _ => one.cmp(other),
+    }
+}
+
 fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
     let length = zstd::zstd_safe::get_frame_content_size(frame).ok().flatten().and_then(|n| u32::try_from(n).ok());
     Page::decompress(frame, length.ok_or_else(|| io::Error::other("a piece does not say how long it is"))? as usize)
@@ -153,4 +163,18 @@ fn split(raw: &[u8], rows_expected: u64) -> Option<Vec<(&[u8], Range<u32>)>> {
         rows.push((key, (raw.len() - row.len()) as u32..(raw.len() - rest.len()) as u32));
     }
     Some(rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_of_all_lengths_are_ordered_by_their_bytes() {
+        let key = |len: usize, at: usize| (0..len).map(|n| if n == at { 200 } else { 0 }).collect::<Vec<u8>>();
+        let keys: Vec<_> = (0..20).flat_map(|len| (0..=len).map(move |at| key(len, at))).collect();
+        for one in &keys {
+            keys.iter().for_each(|other| assert_eq!(order(one, other), one.cmp(other), "{one:?} {other:?}"));
+        }
+    }
 }

@@ -107,7 +107,7 @@ pub(super) struct Pass<'a> {
     folded: usize,
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
     /// Gives the draft all rows of the view, which must not be older than `base`.
     pub(super) fn run(draft: Draft, frozen: &Frozen, base: Option<&Base>) -> Result<Draft, SnapshotError> {
         let old = base.map_or(&[][..], |base| &base.file.pieces);
@@ -150,7 +150,7 @@ impl Pass<'_> {
     }
 
     /// The rows that came up in the range of a piece, if nothing else has changed there and they make an addition.
-    fn added_to(&self, piece: &Piece, from: &Key, to: Option<&Key>) -> Option<Vec<(Key, Value)>> {
+    fn added_to(&self, piece: &Piece, from: &Key, to: Option<&Key>) -> Option<Vec<(Key, &'a Value)>> {
         let to = to.filter(|to| self.may_add && to.tag() == piece.first.tag())?;
         let rows = self.frozen.added_to(piece.whole_hash(), from, to, piece.room())?;
         rows.iter().all(|(key, value)| *key > piece.first && value.len() <= VALUE_BYTES_MAX).then_some(rows)

@@ -15,6 +15,7 @@ use bravo_model::{Key, Value};
 use super::engine::EngineError;
 use super::layer::weight_of;
 use super::merge::Sources;
+use super::page::Page;
 use super::page_index::PageMeta;
 use super::saved::SavedPiece;
 use super::store::StateStore;
@@ -69,8 +70,19 @@ impl StateStore {
         if !self.is_worth_comparing(offer) {
             return Ok(Adopted::default());
         }
-        let rows = self.difference(offer)?.map_or(Ok(0), |difference| self.stand_in(offer, difference))?;
-        Ok(Adopted { rows, work: WORK_COMPARED })
+        Ok(Adopted { rows: self.adopt_compared(offer)?, work: WORK_COMPARED })
+    }
+
+    fn adopt_compared(&mut self, offer: &Offer) -> Result<usize, EngineError> {
+        let read = self.reader.read_piece(&offer.piece)?;
+        let Some(difference) = self.difference(offer, &read)? else { return Ok(0) };
+        let only_grows = difference.gone.is_empty() && !difference.newer.is_empty();
+        let rows = self.stand_in(offer, difference)?;
+        // Else the next new key would read the piece again.
+        if only_grows && let Some((page, keys)) = self.pages.at(&offer.first).zip(read.keys) {
+            self.filter(page, &keys);
+        }
+        Ok(rows)
     }
 
     fn only_page(&self, Offer { first, end, .. }: &Offer) -> Option<&PageMeta> {
@@ -109,8 +121,7 @@ impl StateStore {
     }
 
     /// None if it is too large.
-    fn difference(&self, offer: &Offer) -> Result<Option<Difference>, EngineError> {
-        let page = self.reader.read_piece(&offer.piece)?;
+    fn difference(&self, offer: &Offer, page: &Page) -> Result<Option<Difference>, EngineError> {
         let gone_max = if self.must_give_up_busy_rows() { page.rows() / 2 } else { 0 };
         let (mut saved, mut found, mut bytes) = (page.keyed().enumerate().peekable(), Difference::default(), 0);
         let now = Sources { layers: vec![&self.active], pages: &self.pages, reader: &self.reader, cached: false };

@@ -102,7 +102,13 @@ impl Frozen {
 
     /// The rows of this range beside those of the piece with this hash. None if they are more than `rows_max`, or unless that
     /// piece is the only page there and all its rows count.
-    pub(crate) fn added_to(&self, hash: &[u8; 32], from: &Key, to: &Key, rows_max: usize) -> Option<Vec<(Key, Value)>> {
+    pub(crate) fn added_to(
+        &self,
+        hash: &[u8; 32],
+        from: &Key,
+        to: &Key,
+        rows_max: usize,
+    ) -> Option<Vec<(Key, &Value)>> {
         let view = &*self.view;
         let mut pages = view.reader.plain_in(&view.pages, from, Some(to));
         let page = pages.next()?.ok().filter(|page| page.is_untouched(hash) && pages.next().is_none())?;
@@ -115,7 +121,7 @@ impl Frozen {
             }
             slots.insert(key, slot);
         }
-        let rows = slots.iter().filter_map(|(key, slot)| Some((**key, (*slot).clone()?)));
+        let rows = slots.iter().filter_map(|(key, slot)| Some((**key, slot.as_ref()?)));
         // A page that cannot be read seems to have no key.
         (slots.len() <= rows_max && self.health().is_ok()).then(|| rows.collect())
     }

@@ -29,6 +29,8 @@ pub(super) struct PageMeta {
     pub(super) id: PageId,
     /// Where its rows are, if not in the engine.
     piece: Option<Arc<dyn SavedPiece>>,
+    /// Of the piece, if that is a bundle. Each read asks, and the piece is seldom in the processor's cache.
+    members: Option<u16>,
     first: Key,
     /// Its last key; or where the next piece begins, while its keys are not known.
     end: Bound<Key>,
@@ -60,12 +62,12 @@ impl PageMeta {
 
     fn unread(id: PageId, first: Key, end: Bound<Key>, piece: Arc<dyn SavedPiece>) -> Self {
         let rows = piece.rows();
-        Self { piece: Some(piece), ..Self::bare(id, first, end, rows) }
+        Self { members: piece.members(), piece: Some(piece), ..Self::bare(id, first, end, rows) }
     }
 
     fn bare(id: PageId, first: Key, end: Bound<Key>, rows: usize) -> Self {
-        let (dead, misses) = ([].into(), Hint::default());
-        Self { id, piece: None, first, end, keys: None, filter: OnceLock::new(), dead, rows, live: rows, misses }
+        let (filter, dead, misses) = (OnceLock::new(), [].into(), Hint::default());
+        Self { id, piece: None, members: None, first, end, keys: None, filter, dead, rows, live: rows, misses }
     }
 
     /// The page of a piece that has the rows of this one, and those with these keys.
@@ -88,7 +90,7 @@ impl PageMeta {
 
     /// How many pieces it stands for, if it is a bundle.
     pub(super) fn members(&self) -> Option<u16> {
-        self.piece.as_ref()?.members()
+        self.members
     }
 
     pub(super) fn is_bundle(&self) -> bool {

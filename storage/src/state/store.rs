@@ -197,8 +197,8 @@ impl StateStore {
         }
     }
 
-    /// A page of the index was read in vain. If there is room, a filter of its keys spares the next such read.
-    fn filter(&self, page: &PageMeta, keys: &PageKeys) {
+    /// A page of the index is asked for keys that it does not have. If there is room, a filter of its own spares such reads.
+    pub(super) fn filter(&self, page: &PageMeta, keys: &PageKeys) {
         if self.pages.bytes() < self.options.memory_bytes_max / 3 * 2 {
             self.pages.filter(page, keys);
         }

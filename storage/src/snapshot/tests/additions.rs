@@ -107,6 +107,21 @@ fn a_piece_is_read_once_for_new_keys_even_while_a_view_is_held() {
 }
 
 #[test]
+fn a_piece_that_was_read_to_stand_in_is_not_read_again_for_new_keys() {
+    let mut node = Node::new(2 << 20);
+    node.snapshot();
+    node.put(1, (0..100_000).map(scattered));
+    node.snapshot();
+    node.put(1, (100_000..101_000).map(scattered));
+    node.settle();
+    let (pages, reads) = (node.store.spilled_pages(), node.cache.reads());
+    assert!((200_000..202_000).all(|n| !node.store.contains(&key(1, scattered(n)))));
+    let reads = node.cache.reads() - reads;
+    assert!(pages > 30 && reads < 5 && node.engine.is_empty(), "{reads} reads of {pages} pages");
+    assert!((0..101_000).step_by(200).all(|n| node.store.contains(&key(1, scattered(n)))));
+}
+
+#[test]
 fn reads_make_no_more_filters_than_memory_has_room_for() {
     let (mut node, _) = grown(rules::NEWEST, 100_000);
     node.store.limit_memory(150_000);
