@@ -12,11 +12,14 @@ use super::bundle::Bundle;
 use super::error::SnapshotError;
 use super::record::{Added, Bundled, Extra, InFile, Line, Record};
 use super::source::{Extent, Source};
-use crate::state::Page;
+use crate::state::{Filter, Page, Probed};
 
 const BUFFER_BYTES: usize = 64 << 10;
 /// The lengths of a key and a value.
 const ROW_BYTES_MIN: usize = 5;
+
+/// The keys of some rows, and where their values are.
+type Split<'a> = Vec<(&'a [u8], Range<u32>)>;
 
 /// Some neighbouring rows as one zstd frame, in the file of the snapshot that wrote it.
 #[derive(Clone, Debug)]
@@ -97,13 +100,37 @@ impl Piece {
 
     /// The rows of its frames.
     pub(super) fn page(&self) -> Result<Page, SnapshotError> {
-        let mut raw = self.raw()?;
-        if self.additions.is_some() {
-            let frames = std::iter::once(Ok(raw)).chain(self.added().iter().map(Self::raw));
-            raw = frames.collect::<Result<Vec<_>, _>>()?.concat();
+        let raw = self.all_raw()?;
+        self.page_of(&raw, self.split(&raw)?)
+    }
+
+    /// The same if it has this key, and else a filter.
+    pub(super) fn probe(&self, key: &Key) -> Result<Probed, SnapshotError> {
+        let (raw, key) = (self.all_raw()?, key.as_slice());
+        let rows = self.split(&raw)?;
+        if rows.len() as u64 != self.row_count() {
+            return Err(self.damaged("a piece has another number of rows than its index says"));
         }
-        let raw = Value::from(raw);
-        let mut rows = split(&raw, self.row_count()).ok_or_else(|| self.damaged("a piece ends inside a row"))?;
+        // Neighbours differ at their ends.
+        if rows.iter().any(|(other, _)| other.last() == key.last() && *other == key) {
+            return self.page_of(&raw, rows).map(Probed::Has);
+        }
+        Ok(Probed::Lacks(Filter::of_bytes(rows.iter().map(|(key, _)| *key))))
+    }
+
+    /// Its frames, one after the other.
+    fn all_raw(&self) -> Result<Value, SnapshotError> {
+        if self.additions.is_none() {
+            return Ok(self.raw()?.into());
+        }
+        Ok(self.frames().map(Self::raw).collect::<Result<Vec<_>, _>>()?.concat().into())
+    }
+
+    fn split<'a>(&self, raw: &'a [u8]) -> Result<Split<'a>, SnapshotError> {
+        split(raw, self.row_count()).ok_or_else(|| self.damaged("a piece ends inside a row"))
+    }
+
+    fn page_of(&self, raw: &Value, mut rows: Split<'_>) -> Result<Page, SnapshotError> {
         if self.additions.is_some() {
             rows.sort_by(|one, other| order(one.0, other.0));
         }
@@ -153,8 +180,7 @@ fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
     Page::decompress(frame, length.ok_or_else(|| io::Error::other("a piece does not say how long it is"))? as usize)
 }
 
-/// The keys of a piece's rows, and where their values are.
-fn split(raw: &[u8], rows_expected: u64) -> Option<Vec<(&[u8], Range<u32>)>> {
+fn split(raw: &[u8], rows_expected: u64) -> Option<Split<'_>> {
     let (mut rows, mut rest) = (Vec::with_capacity((raw.len() / ROW_BYTES_MIN).min(rows_expected as usize)), raw);
     while let Some((length, row)) = rest.split_first() {
         let (key, row) = row.split_at_checked(usize::from(*length)).filter(|(key, _)| key.len() <= Key::BYTES_MAX)?;

@@ -10,7 +10,7 @@ use super::file::SnapshotFile;
 use super::format;
 use super::piece::Piece;
 use super::rows::SnapshotRows;
-use crate::state::{EngineError, Page, Saved, SavedPiece, StateStore};
+use crate::state::{EngineError, Page, Probed, Saved, SavedPiece, StateStore};
 
 impl SnapshotFile {
     /// Gives an empty store these rows. Pieces outside of bundles are read while its memory has room; of the others only those
@@ -85,6 +85,10 @@ impl SavedPiece for Piece {
 
     fn read(&self) -> Result<Page, EngineError> {
         self.page().map_err(|error| unreadable(&error))
+    }
+
+    fn probe(&self, key: &Key) -> Result<Probed, EngineError> {
+        Self::probe(self, key).map_err(|error| unreadable(&error))
     }
 }
 

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bravo_model::{Key, Value};
 
 use super::engine::EngineError;
+use super::filter::Filter;
 use super::layer::weight_of;
 use super::merge::Sources;
 use super::page::Page;
@@ -79,8 +80,11 @@ impl StateStore {
         let only_grows = difference.gone.is_empty() && !difference.newer.is_empty();
         let rows = self.stand_in(offer, difference)?;
         // Else the next new key would read the piece again.
-        if only_grows && let Some((page, keys)) = self.pages.at(&offer.first).zip(read.keys) {
-            self.filter(page, &keys);
+        if only_grows
+            && let Some((page, keys)) = self.pages.at(&offer.first).zip(read.keys)
+            && self.wants_filter(page)
+        {
+            self.pages.filter(page, Filter::of(keys.iter()));
         }
         Ok(rows)
     }
@@ -95,16 +99,15 @@ impl StateStore {
         let Some(addition) = page.untouched().and_then(|old| offer.piece.addition_to(old.hash())) else {
             return Ok(None);
         };
-        let addition = self.reader.engine.beside(&|| addition.read())?;
+        let addition = self.reader.beside(|| addition.read())?;
         let saved = addition.keyed().filter(|(key, value)| self.resident(key).is_some_and(|now| now == value));
         let saved: Vec<_> = saved.map(|(key, _)| key).collect();
         // Memory has no key of the page. So if these are too few, one of the new rows has changed since.
         if page.rows() + saved.len() != offer.piece.rows() {
             return Ok(None);
         }
-        let grown = page.grown(offer.end, offer.piece.clone(), &saved);
-        self.forget_page(&offer.first);
-        Arc::make_mut(&mut self.pages).insert(grown);
+        let Some(page) = self.forget_page(&offer.first) else { return Ok(None) };
+        Arc::make_mut(&mut self.pages).insert(page.grown(offer.end, offer.piece.clone(), &saved));
         saved.iter().for_each(|key| drop(self.active.remove(key)));
         Ok(Some(saved.len()))
     }

@@ -7,15 +7,23 @@ use bravo_model::Key;
 use super::hint::Hint;
 
 /// A moment in the life of one store, later than those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment(u64);
 
-/// The key space in parts, each with the moment of its last change.
+/// The last changes of some keys.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Latest {
+    pub(super) any: Moment,
+    /// Of a row that was there. Only a hint: one that is replaced from a newer layer passes for new.
+    pub(super) altered: Moment,
+}
+
+/// The key space in parts, each with the moments of its last changes.
 #[derive(Clone)]
 pub(super) struct Changes {
     /// The first key of each part, ascending; the first part begins with the lowest key there is.
     starts: Arc<[Key]>,
-    changed: Vec<Moment>,
+    changed: Vec<Latest>,
     now: Moment,
     /// The two parts that were written to last, by the first byte of the key: a command moves rows from one to the other.
     recent: [[u32; 2]; 256],
@@ -27,7 +35,7 @@ impl Default for Changes {
     fn default() -> Self {
         Self {
             starts: [Key::LOWEST].into(),
-            changed: vec![Moment(0)],
+            changed: vec![Latest::default()],
             now: Moment(0),
             recent: [[0; 2]; 256],
             asked: Hint::default(),
@@ -37,18 +45,22 @@ impl Default for Changes {
 
 impl Changes {
     /// The row at `key` is written or removed.
-    pub(super) fn note(&mut self, key: &Key) {
+    pub(super) fn note(&mut self, key: &Key, is_new: bool) {
         let tag = usize::from(key.tag());
         let [latest, earlier] = self.recent[tag];
         if !self.covers(latest as usize, key) {
             self.recent[tag] = [self.part(key, earlier as usize) as u32, latest];
         }
-        self.changed[self.recent[tag][0] as usize] = self.now;
+        let part = &mut self.changed[self.recent[tag][0] as usize];
+        part.any = self.now;
+        if !is_new {
+            part.altered = self.now;
+        }
     }
 
     /// Nothing is as it was.
     pub(super) fn note_all(&mut self) {
-        self.changed.fill(self.now);
+        self.changed.fill(Latest { any: self.now, altered: self.now });
     }
 
     /// The moment that ends here: what is noted from now on came after it.
@@ -60,7 +72,7 @@ impl Changes {
 
     /// Whether anything with `from <= key`, and `key < to` if there is such an end, may have changed after `moment`.
     pub(super) fn is_changed(&self, from: &Key, to: Option<&Key>, moment: Moment) -> bool {
-        self.latest(from, to) > moment
+        self.latest(from, to).any > moment
     }
 
     /// From now on the parts begin with these keys, which must ascend. A part of which `is_changed` says that it was
@@ -74,19 +86,22 @@ impl Changes {
         let starts: Arc<[Key]> = std::iter::once(Key::LOWEST).chain(starts.skip(1)).collect();
         let part = |part: usize| {
             let (from, to) = (&starts[part], starts.get(part + 1));
-            if is_changed(from, to) { self.now } else { then.latest(from, to) }
+            let any = if is_changed(from, to) { self.now } else { then.latest(from, to).any };
+            Latest { any, altered: self.latest(from, to).altered }
         };
         let changed = (0..starts.len()).map(part).collect();
         *self = Self { starts, changed, now: self.now, ..Self::default() };
     }
 
-    /// The last change of any part that has keys of this range.
-    pub(super) fn latest(&self, from: &Key, to: Option<&Key>) -> Moment {
+    /// The last changes of any part that has keys of this range.
+    pub(super) fn latest(&self, from: &Key, to: Option<&Key>) -> Latest {
         let begin = self.part(from, self.asked.get());
         let end =
             begin + 1 + self.starts[begin + 1..].iter().take_while(|start| to.is_none_or(|to| *start < to)).count();
         self.asked.set(end);
-        self.changed[begin..end].iter().copied().max().unwrap_or(self.now)
+        let later =
+            |all: Latest, part: &Latest| Latest { any: all.any.max(part.any), altered: all.altered.max(part.altered) };
+        self.changed[begin..end].iter().fold(Latest::default(), later)
     }
 
     fn part(&self, key: &Key, guess: usize) -> usize {
@@ -111,24 +126,24 @@ mod tests {
     #[test]
     fn what_changed_is_known_by_part_and_survives_another_division() {
         let mut changes = Changes::default();
-        changes.note(&key(9));
+        changes.note(&key(9), true);
         let then = changes.clone();
         let first = changes.moment();
         changes.divide([3, 5, 7].map(key).into_iter(), &then, |_, _| false);
         assert!(!changes.is_changed(&Key::LOWEST, None, first));
-        changes.note(&key(6));
+        changes.note(&key(6), true);
         assert!(changes.is_changed(&key(5), Some(&key(7)), first));
         assert!(!changes.is_changed(&Key::LOWEST, Some(&key(5)), first));
         assert!(!changes.is_changed(&key(7), None, first));
         let then = changes.clone();
         let second = changes.moment();
-        changes.note(&key(9));
+        changes.note(&key(9), true);
         changes.divide([3, 6, 8].map(key).into_iter(), &then, |from, _| *from == key(8));
         assert!(changes.is_changed(&key(3), Some(&key(6)), first), "it lay in the old part from 5 to 7");
         assert!(changes.is_changed(&key(6), Some(&key(8)), first));
         assert!(!changes.is_changed(&Key::LOWEST, Some(&key(8)), second));
         assert!(changes.is_changed(&key(8), None, second), "it was written to while the parts were found");
-        changes.note(&Key::LOWEST);
+        changes.note(&Key::LOWEST, true);
         assert!(changes.is_changed(&Key::LOWEST, Some(&key(6)), second));
         assert!(!changes.is_changed(&key(6), Some(&key(8)), second));
         changes.note_all();

@@ -2,8 +2,6 @@
 
 use bravo_model::{Key, Value};
 
-use super::page::Page;
-
 /// Why an engine could not do what was asked. Cheap to clone, since a poisoned store repeats it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {
@@ -38,8 +36,8 @@ pub trait Engine: Send + Sync {
     /// Bytes of keys and values held, as far as the engine knows.
     fn bytes(&self) -> u64;
 
-    /// Reads a page that lies beside the engine, in a snapshot. An engine that watches its calls watches this one too.
-    fn beside(&self, read: &dyn Fn() -> Result<Page, EngineError>) -> Result<Page, EngineError> {
-        read()
+    /// Reads what lies beside the engine, in a snapshot. An engine that watches its calls watches this one too.
+    fn beside(&self, read: &mut dyn FnMut()) {
+        read();
     }
 }

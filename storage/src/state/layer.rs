@@ -9,10 +9,10 @@ pub(super) type Slot = Option<Value>;
 
 /// What a row costs beside its value's bytes: key and value handle inline in leaves that are
 /// two thirds full if keys come in no order, and the allocation behind the value.
-const ROW_OVERHEAD: u64 = 128;
+pub(super) const ROW_OVERHEAD: u64 = 128;
 
 /// One table for each first byte of a key.
-const TABLES: usize = 1 << u8::BITS;
+pub(super) const TABLES: usize = 1 << u8::BITS;
 
 /// Rows of one layer with their weight.
 ///

@@ -71,8 +71,8 @@ impl PageMeta {
     }
 
     /// The page of a piece that has the rows of this one, and those with these keys.
-    pub(super) fn grown(&self, end: Key, piece: Arc<dyn SavedPiece>, added: &[Key]) -> Self {
-        let mut filter = self.filter.clone();
+    pub(super) fn grown(self, end: Key, piece: Arc<dyn SavedPiece>, added: &[Key]) -> Self {
+        let mut filter = self.filter;
         if let Some(filter) = filter.get_mut().map(Arc::make_mut) {
             added.iter().for_each(|key| filter.add(key));
         }
@@ -118,6 +118,10 @@ impl PageMeta {
     /// Whether it is a piece that is read again and again, and would take no more memory in the engine.
     fn is_busy(&self) -> bool {
         self.piece.is_some() && self.keys.is_some() && self.rows >= BUSY_ROWS && self.misses.get() >= BUSY_READS
+    }
+
+    pub(super) fn has_filter(&self) -> bool {
+        self.filter.get().is_some()
     }
 
     /// Whether it has a filter which rules this key out.
@@ -331,10 +335,9 @@ impl PageIndex {
         }
     }
 
-    /// From now on `page`, which is one of this index, has a filter of these keys, which are its own.
-    pub(super) fn filter(&self, page: &PageMeta, keys: &PageKeys) {
+    /// From now on `page`, which is one of this index, has a filter of its keys.
+    pub(super) fn filter(&self, page: &PageMeta, filter: Filter) {
         page.filter.get_or_init(|| {
-            let filter = Filter::of(keys.iter());
             self.bytes.fetch_add(filter.bytes(), Ordering::Relaxed);
             Arc::new(filter)
         });

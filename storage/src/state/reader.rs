@@ -7,10 +7,11 @@ use bravo_model::{Key, Value};
 use parking_lot::Mutex;
 
 use super::engine::{Engine, EngineError};
+use super::filter::Filter;
 use super::page::{Page, PageId};
 use super::page_index::PageMeta;
 use super::page_keys::{PageKeys, Walk};
-use super::saved::SavedPiece;
+use super::saved::{Probed, SavedPiece};
 
 /// Keeps decoded pages for a while. Ids are unique in the process, so that one cache serves all
 /// groups of a node.
@@ -91,15 +92,27 @@ impl PageReader {
         if let Some(page) = self.cache.get(meta.id) {
             return Ok(page);
         }
+        Ok(self.keep(meta, self.read(meta.id, meta.piece(), rows)?))
+    }
+
+    /// Gives the cache a page that it did not have.
+    fn keep(&self, meta: &PageMeta, page: Page) -> Arc<Page> {
         meta.note_miss();
-        let page = Arc::new(self.read(meta.id, meta.piece(), rows)?);
+        let page = Arc::new(page);
         self.cache.insert(meta.id, page.clone());
-        Ok(page)
+        page
     }
 
     /// The page, past the cache: a whole pass must not push out what is hot.
     pub(super) fn page_uncached(&self, meta: &PageMeta) -> Result<Page, EngineError> {
         self.read(meta.id, meta.piece(), rows_of(meta)?)
+    }
+
+    /// Reads from a snapshot, under the engine's watch.
+    pub(super) fn beside<T>(&self, read: impl Fn() -> Result<T, EngineError>) -> Result<T, EngineError> {
+        let mut done = None;
+        self.engine.beside(&mut || done = Some(read()));
+        done.unwrap_or_else(read)
     }
 
     /// A piece that is no page yet.
@@ -115,7 +128,7 @@ impl PageReader {
         rows: usize,
     ) -> Result<Page, EngineError> {
         let page = if let Some(piece) = piece {
-            self.engine.beside(&|| piece.read())?
+            self.beside(|| piece.read())?
         } else {
             let bytes = self.engine.get(&id.engine_key())?;
             Page::decode(id, &bytes.ok_or_else(|| EngineError::Damaged(format!("page {} is missing", id.0)))?)?
@@ -133,20 +146,35 @@ impl PageReader {
 
     /// Where `key` is in the page, if it still counts there.
     pub(super) fn position(&self, meta: &PageMeta, key: &Key) -> Option<usize> {
-        self.position_or(meta, key, |_| {})
-    }
-
-    /// The same. If the page was read for a key that it never had, `in_vain` gets its keys.
-    pub(super) fn position_or(&self, meta: &PageMeta, key: &Key, in_vain: impl FnOnce(&PageKeys)) -> Option<usize> {
         let found = match meta.keys() {
             Some(keys) => keys.find(key),
             None if meta.lacks(key) => return None,
-            None => {
-                let keys = self.keys(meta).map_err(|error| self.poison(error)).ok()?;
-                keys.find(key).inspect_err(|_| in_vain(&keys))
-            }
+            None => self.keys(meta).map_err(|error| self.poison(error)).ok()?.find(key),
         };
         found.ok().filter(|position| meta.is_live(*position))
+    }
+
+    /// The keys of a page and the place of `key` among them. If it never had that one, `in_vain` gets its filter.
+    pub(super) fn probe(
+        &self,
+        meta: &PageMeta,
+        key: &Key,
+        in_vain: impl FnOnce(Filter),
+    ) -> Result<Option<(Arc<PageKeys>, usize)>, EngineError> {
+        let page = match (self.cache.get(meta.id), meta.piece()) {
+            (Some(page), _) => page,
+            (None, None) => self.page(meta)?,
+            (None, Some(piece)) => match self.beside(|| piece.probe(key))? {
+                Probed::Has(page) => self.keep(meta, page),
+                Probed::Lacks(filter) => {
+                    in_vain(filter);
+                    return Ok(None);
+                }
+            },
+        };
+        let keys = keys_of(meta, &page)?;
+        let position = keys.find(key).inspect_err(|_| in_vain(Filter::of(keys.iter())));
+        Ok(position.ok().map(|position| (keys, position)))
     }
 
     /// The value under `key`, if the page has it.

@@ -12,8 +12,9 @@ use bravo_model::Key;
 use super::adopt::{Adopted, Offer, WORK_MAX};
 use super::changes::Moment;
 use super::engine::EngineError;
+use super::filter::Filter;
 use super::frozen::Frozen;
-use super::layer::Layer;
+use super::layer::{Layer, ROW_OVERHEAD, TABLES};
 use super::page::Page;
 use super::page_index::PageMeta;
 use super::store::StateStore;
@@ -58,14 +59,27 @@ pub trait SavedPiece: Send + Sync {
 
     /// Its keys and values, or a bundle's list; anything but what was written is refused.
     fn read(&self) -> Result<Page, EngineError>;
+
+    /// Reads it for one key.
+    fn probe(&self, key: &Key) -> Result<Probed, EngineError>;
+}
+
+/// Whether a piece has a key.
+pub enum Probed {
+    /// It does, and these are its rows.
+    Has(Page),
+    /// It does not. A filter of its keys takes far less time than a page, since it needs no order.
+    Lacks(Filter),
 }
 
 /// The newest snapshot of a store, and what is left to do about it.
 pub(super) struct Newest {
     snapshot: Arc<dyn Saved>,
     moment: Moment,
+    /// That of the snapshot before.
+    earlier: Moment,
     files: BTreeSet<u64>,
-    /// Pieces that are not pages yet, the one that was written to longest ago last. Made when memory is short.
+    /// Pieces that are not pages yet, the next one last. Made when memory is short.
     open: Option<Vec<usize>>,
     /// Pieces that have the rows of a page and more. Only once they are pages can the next snapshot add to them.
     grown: Vec<usize>,
@@ -129,7 +143,8 @@ impl StateStore {
     /// `snapshot` has the rows of that moment. From now on its pieces stand in for rows that memory has no room for.
     pub fn saved(&mut self, snapshot: Arc<dyn Saved>, moment: Moment) {
         let (files, grown, stale) = (snapshot.files(), Vec::new(), Vec::new());
-        let newest = self.newest.insert(Newest { snapshot, moment, files, open: None, grown, stale });
+        let earlier = self.newest.as_ref().map_or(moment, |before| before.moment);
+        let newest = self.newest.insert(Newest { snapshot, moment, earlier, files, open: None, grown, stale });
         for page in self.pages.all() {
             newest.note_if_stale(page);
             newest.note_if_outgrown(page);
@@ -170,7 +185,7 @@ impl StateStore {
         Ok(rows)
     }
 
-    /// Those that have grown, then those that were written to longest ago.
+    /// Those that have grown, then the open ones.
     fn next_to_shed(&mut self) -> Option<usize> {
         if let Some(piece) = self.newest.as_mut()?.grown.pop() {
             return Some(piece);
@@ -181,18 +196,25 @@ impl StateStore {
         self.newest.as_mut()?.open.as_mut()?.pop()
     }
 
+    /// Those that were written to longest ago go first. But a table that gains rows everywhere and is too large to stay in
+    /// memory goes before them: each snapshot would write what stays of it whole, while it only adds to pages.
     fn open_pieces(&self, newest: &Newest) -> Vec<usize> {
-        let mut open = Vec::new();
-        for piece in 0..newest.snapshot.pieces() {
-            let first = newest.snapshot.first_key(piece);
-            if !self.pages.at(&first).is_some_and(|page| page.is_untouched(newest.snapshot.piece(piece).hash()))
-                && let Some(end) = newest.end_of(piece)
-            {
-                open.push((self.changes.latest(&first, Some(&end)), piece));
+        let (mut open, mut gaining) = (Vec::new(), [0; TABLES]);
+        for number in 0..newest.snapshot.pieces() {
+            let Some(end) = newest.end_of(number) else { continue };
+            let (first, piece) = (newest.snapshot.first_key(number), newest.snapshot.piece(number));
+            let (latest, table) = (self.changes.latest(&first, Some(&end)), usize::from(first.tag()));
+            let gains = latest.any > newest.moment && latest.altered <= newest.earlier && piece.members().is_none();
+            if gains && self.takes_additions() {
+                gaining[table] += piece.rows() as u64 * ROW_OVERHEAD;
+            }
+            if !self.pages.at(&first).is_some_and(|page| page.is_untouched(piece.hash())) {
+                open.push((gains.then_some(table), latest.any, number));
             }
         }
-        open.sort_unstable();
-        open.into_iter().rev().map(|(_, piece)| piece).collect()
+        let is_large = |table: usize| gaining[table] > self.options.memory_bytes_max / 2;
+        open.sort_unstable_by_key(|(gains, moment, number)| (!gains.is_some_and(is_large), *moment, *number));
+        open.into_iter().rev().map(|(.., number)| number).collect()
     }
 
     /// Whether pages are left whose files are to go.
@@ -234,7 +256,7 @@ impl StateStore {
         if piece.members().is_none() {
             return Ok(Some(piece));
         }
-        let list = self.reader.engine.beside(&|| piece.read())?;
+        let list = self.reader.beside(|| piece.read())?;
         let value = list.keys.as_ref().and_then(|keys| list.value(keys.find(first).ok()?));
         value.map(|value| piece.member(&value)).transpose()
     }

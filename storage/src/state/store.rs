@@ -173,10 +173,8 @@ impl StateStore {
         let first = *page.first();
         let position = match page.keys() {
             Some(keys) => keys.find(key).ok(),
-            None if page.lacks(key) => None,
             None => {
-                let Ok(keys) = self.reader.keys(page).map_err(|error| self.reader.poison(error)) else { return };
-                let Ok(position) = keys.find(key) else { return self.filter(page, &keys) };
+                let Some((keys, position)) = self.find_in_piece(page, key) else { return };
                 if self.has_room_for_keys() {
                     Arc::make_mut(&mut self.pages).learn(&first, keys);
                 }
@@ -193,15 +191,27 @@ impl StateStore {
                     self.sparse.push_back(first);
                 }
             }
-            Killed::Page(first) => self.forget_page(&first),
+            Killed::Page(first) => drop(self.forget_page(&first)),
         }
     }
 
-    /// A page of the index is asked for keys that it does not have. If there is room, a filter of its own spares such reads.
-    pub(super) fn filter(&self, page: &PageMeta, keys: &PageKeys) {
-        if self.pages.bytes() < self.options.memory_bytes_max / 3 * 2 {
-            self.pages.filter(page, keys);
+    /// For a page of the index whose keys are not in memory: those, and the place of `key` among them. If it never had that
+    /// one, it gets a filter, which spares such reads.
+    fn find_in_piece(&self, page: &PageMeta, key: &Key) -> Option<(Arc<PageKeys>, usize)> {
+        if page.lacks(key) {
+            return None;
         }
+        let found = if self.wants_filter(page) {
+            self.reader.probe(page, key, |filter| self.pages.filter(page, filter))
+        } else {
+            self.reader.keys(page).map(|keys| keys.find(key).ok().map(|position| (keys, position)))
+        };
+        found.map_err(|error| self.reader.poison(error)).ok()?
+    }
+
+    /// Whether it has none, and there is room.
+    pub(super) fn wants_filter(&self, page: &PageMeta) -> bool {
+        !page.has_filter() && self.pages.bytes() < self.options.memory_bytes_max / 3 * 2
     }
 
     /// Whether the index of pages may take the keys of more pieces. Their filters, a tenth of that, have room for longer.
@@ -210,11 +220,11 @@ impl StateStore {
     }
 
     /// The page that begins with `first` is not needed any more.
-    pub(super) fn forget_page(&mut self, first: &Key) {
-        if let Some(page) = Arc::make_mut(&mut self.pages).remove(first) {
-            self.reader.cache.remove(page.id);
-            self.dead.extend(page.piece().is_none().then_some(page.id));
-        }
+    pub(super) fn forget_page(&mut self, first: &Key) -> Option<PageMeta> {
+        let page = Arc::make_mut(&mut self.pages).remove(first)?;
+        self.reader.cache.remove(page.id);
+        self.dead.extend(page.piece().is_none().then_some(page.id));
+        Some(page)
     }
 
     /// The newest word of the layers on `key`, if they have one.
@@ -228,8 +238,10 @@ impl StateStore {
     pub(super) fn spilled(&self, key: &Key) -> Option<(Cow<'_, PageMeta>, usize)> {
         let page = self.reader.plain(self.pages.covering(key)?, key)?;
         let position = match &page {
-            Cow::Borrowed(page) => self.reader.position_or(page, key, |keys| self.filter(page, keys)),
-            Cow::Owned(member) => self.reader.position(member, key),
+            Cow::Borrowed(page) if page.keys().is_none() => {
+                self.find_in_piece(page, key).map(|(_, position)| position).filter(|position| page.is_live(*position))
+            }
+            _ => self.reader.position(&page, key),
         };
         Some((page, position?))
     }
@@ -280,18 +292,19 @@ impl Read for StateStore {
 
 impl Txn for StateStore {
     fn put(&mut self, key: Key, value: Value) {
-        self.changes.note(&key);
         self.gaps.fill(&key);
         if let Some(draining) = &mut self.draining {
             draining.remove(&key);
         }
-        if self.active.put(key, Some(value)) && self.frozen.is_empty() {
+        let is_new = self.active.put(key, Some(value));
+        self.changes.note(&key, is_new);
+        if is_new && self.frozen.is_empty() {
             self.kill(&key);
         }
     }
 
     fn delete(&mut self, key: &Key) {
-        self.changes.note(key);
+        self.changes.note(key, false);
         if let Some(draining) = &mut self.draining {
             draining.remove(key);
         }

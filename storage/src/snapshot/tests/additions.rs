@@ -63,6 +63,36 @@ fn snapshots_and_memory_do_not_grow_with_a_table_that_never_rests() {
 }
 
 #[test]
+fn of_tables_that_are_written_everywhere_only_large_ones_that_gain_rows_leave_memory_before_a_backlog() {
+    for (rows, is_altered, stays) in [(40_000, false, false), (40_000, true, true), (20_000, false, true)] {
+        let mut node = Node::new(8 << 20);
+        node.snapshot();
+        node.settle();
+        node.put(1, (0..rows).map(scattered));
+        node.put(LARGE, 0..8_000);
+        if is_altered {
+            node.put(1, (0..500).map(scattered));
+        }
+        node.snapshot();
+        node.put(1, (rows..rows + 500).map(scattered));
+        node.settle();
+        let left = (0..rows).filter(|n| node.store.resident(&key(1, scattered(*n))).is_some()).count() as u32;
+        assert!(if stays { left == rows } else { left < rows / 10 }, "{left} of {rows}, altered: {is_altered}");
+    }
+}
+
+#[test]
+fn new_keys_push_no_page_out_of_the_cache() {
+    let (mut node, _) = grown(rules::NEWEST, 100_000);
+    node.restart();
+    let (old, reads) = (key(1, scattered(1)), node.cache.reads());
+    assert_eq!((node.store.get(&old), node.cache.reads()), (Some(value(1, scattered(1))), reads + 1));
+    assert!((200_000..200_300).all(|n| !node.store.contains(&key(1, scattered(n)))));
+    let reads = node.cache.reads();
+    assert_eq!((node.store.get(&old), node.cache.reads()), (Some(value(1, scattered(1))), reads));
+}
+
+#[test]
 fn the_keys_of_a_table_that_loses_rows_everywhere_do_not_outgrow_memory() {
     let (mut node, _) = grown(rules::NEWEST, 400_000);
     let mut keys = (0..).map(|n| key(1, scattered(n)));

@@ -32,7 +32,7 @@ pub(super) fn value(tag: u8, seed: u32) -> Value {
     bytes.into()
 }
 
-/// A cache that counts the pages which were read into it.
+/// A cache that counts the pages which it did not have.
 pub(super) struct Counting(LocalPages, AtomicUsize);
 
 impl Counting {
@@ -43,11 +43,12 @@ impl Counting {
 
 impl PageCache for Counting {
     fn get(&self, id: PageId) -> Option<Arc<Page>> {
-        self.0.get(id)
+        let page = self.0.get(id);
+        self.1.fetch_add(usize::from(page.is_none()), Ordering::Relaxed);
+        page
     }
 
     fn insert(&self, id: PageId, page: Arc<Page>) {
-        self.1.fetch_add(1, Ordering::Relaxed);
         self.0.insert(id, page);
     }
 

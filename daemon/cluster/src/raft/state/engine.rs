@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bravo_model::{Key, Value};
-use bravo_storage::state::{Engine, EngineError, Page};
+use bravo_storage::state::{Engine, EngineError};
 use parking_lot::Mutex;
 
 use super::aside;
@@ -104,8 +104,8 @@ impl Engine for Watched {
         self.engine.bytes()
     }
 
-    fn beside(&self, read: &dyn Fn() -> Result<Page, EngineError>) -> Result<Page, EngineError> {
-        self.calls.run(read)
+    fn beside(&self, read: &mut dyn FnMut()) {
+        self.calls.run(read);
     }
 }
 
