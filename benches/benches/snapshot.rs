@@ -14,7 +14,7 @@ use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion
 static ROW: [u8; 128 << 10] = [0; 128 << 10];
 /// About as many jobs come between two snapshots of a node with default settings.
 const ADDED: u64 = 200_000;
-/// Jobs with unique keys that end before a snapshot.
+/// Jobs with unique keys, or scattered rows, that end before a snapshot.
 const ENDED: u64 = 20_000;
 
 struct Replica {
@@ -75,6 +75,15 @@ impl Replica {
         self.snapshot(0);
     }
 
+    /// Removes the oldest of the `rows` that it has, and adds as many.
+    fn turn_over(&mut self, rows: u64) {
+        for key in (self.scattered - rows..).take(ENDED as usize).map(scattered_key) {
+            self.store.get(&key).expect("a row that was added");
+            self.store.delete(&key);
+        }
+        self.snapshot(ENDED);
+    }
+
     /// Adds rows whose keys are hashes.
     fn scatter(&mut self, rows: u64) {
         for number in self.scattered..self.scattered + rows {
@@ -87,7 +96,7 @@ impl Replica {
     fn snapshot(&mut self, added: u64) {
         self.index += 1;
         self.store.put(Key::new(&[2]), Value::copy_from_slice(&self.index.to_be_bytes()));
-        let (view, name) = (self.store.freeze(), SnapshotName::new(self.index, 1));
+        let (view, name) = (self.store.freeze_for_snapshot(), SnapshotName::new(self.index, 1));
         self.scatter(added);
         let begun = SnapshotWriter::begin(self.folder.path(), 1, name, b"", &view, self.base.as_ref()).expect("room");
         self.store.divide(begun.first_keys().into_iter(), &view);
@@ -144,6 +153,15 @@ fn benches(c: &mut Criterion) {
             group.bench_function(BenchmarkId::new(name, rows), |b| {
                 let replica = replica.get_or_insert_with(|| Replica::with_scattered(rows, rules));
                 b.iter(|| replica.snapshot(ADDED));
+            });
+        }
+    }
+    for rows in [400_000, 2_000_000] {
+        for (name, rules) in [("turned over, whole", rules::ADDITIONS), ("turned over, revised", rules::REVISIONS)] {
+            let mut replica = None;
+            group.bench_function(BenchmarkId::new(name, rows), |b| {
+                let replica = replica.get_or_insert_with(|| Replica::with_scattered(rows, rules));
+                b.iter(|| replica.turn_over(rows));
             });
         }
     }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+use bravo_model::Key;
 use bravo_model::planted::Bug;
 use bravo_model::table::tag;
-use bravo_model::{Key, Value};
 
-use super::additions::Grown;
+use super::additions::{Grown, Row};
 use super::error::SnapshotError;
 use super::file::{self, SnapshotFile};
 use super::format;
@@ -90,14 +90,19 @@ impl Draft {
         Ok(())
     }
 
-    /// Uses a piece again, with these rows in its range.
-    pub(super) fn add_to(&mut self, piece: &Piece, rows: &[(Key, &Value)]) -> Result<(), SnapshotError> {
+    /// Uses a piece again, with these rows in its range. They revise it to `rows_left` rows, or else all are new.
+    pub(super) fn add_to(
+        &mut self,
+        piece: &Piece,
+        rows: &[Row<'_>],
+        rows_left: Option<u64>,
+    ) -> Result<(), SnapshotError> {
         if rows.is_empty() {
             return self.lean_on(piece, false);
         }
         self.place_cold();
-        self.weight += rows.iter().map(|(_, value)| weight_of(value)).sum::<u64>();
-        self.placed.push(Placed::Grown(piece.grow(rows, &mut self.frames)?));
+        self.weight += rows.iter().map(|(_, value)| weight_of(value.unwrap_or_default())).sum::<u64>();
+        self.placed.push(Placed::Grown(piece.grow(rows, rows_left, &mut self.frames)?));
         Ok(())
     }
 

@@ -7,8 +7,10 @@ use std::path::Path;
 use super::error::SnapshotError;
 use super::record::{Extra, Line, Record};
 
+/// Additions may replace and remove rows.
+pub(super) const VERSION: u32 = 5;
 /// Pieces may have additions.
-pub(super) const VERSION: u32 = 4;
+pub(super) const VERSION_ADDITIONS: u32 = 4;
 /// The index may have bundles.
 pub(super) const VERSION_BUNDLES: u32 = 3;
 /// The index names each piece. Other nodes get this until there may be additions.

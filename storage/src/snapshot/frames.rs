@@ -10,11 +10,13 @@ use super::record::Record;
 use super::room::Room;
 use super::temp::Temp;
 
+/// The length of the value of a row that an addition removes.
+pub(super) const GONE: u32 = u32::MAX;
 /// A piece ends when its rows take this many bytes: a change of one row has as much written again, and a read of
 /// one has as much decompressed.
 const PIECE_BYTES: usize = 128 << 10;
 /// Or when they are this many.
-const PIECE_ROWS: u64 = 2_048;
+pub(super) const PIECE_ROWS: u64 = 2_048;
 /// Snapshots are written far more often than they are read; level 1 keeps them cheap.
 const ZSTD_LEVEL: i32 = 1;
 /// Frames are written so many bytes at a time, since one may have only some hundred.
@@ -104,12 +106,20 @@ impl Rows {
     }
 
     pub(super) fn push(&mut self, key: &Key, value: &[u8]) {
+        self.push_head(key, value.len() as u32);
+        self.bytes.extend_from_slice(value);
+    }
+
+    pub(super) fn push_gone(&mut self, key: &Key) {
+        self.push_head(key, GONE);
+    }
+
+    fn push_head(&mut self, key: &Key, length: u32) {
         self.first.get_or_insert(*key);
         self.count += 1;
         let key = key.as_slice();
         self.bytes.push(key.len() as u8);
         self.bytes.extend_from_slice(key);
-        self.bytes.extend_from_slice(&(value.len() as u32).to_le_bytes());
-        self.bytes.extend_from_slice(value);
+        self.bytes.extend_from_slice(&length.to_le_bytes());
     }
 }

@@ -4,10 +4,10 @@
 //!   snapshot/<group>/<index>-<term>.snap
 //!   header   magic, version, length of meta, meta, crc32c of the header
 //!   pieces   neighbouring rows, a zstd frame each: key length u8, key, value length u32, value
-//!            and additions to older pieces, in the same form
+//!            and additions to older pieces, in the same form; a row that is gone has the length 0xffffffff and no value
 //!   lists    of bundles, a frame each: the index lines of up to 128 neighbouring pieces
 //!   index    pieces and bundles in key order: in whose file, where, rows, first key, blake3; a bundle's members and files;
-//!            a piece's additions
+//!            a piece's additions, and how many rows they leave if they revise it
 //!   trailer  magic, where the index begins u64, bytes before the trailer u64, blake3 of header, index and trailer
 //! ```
 //!

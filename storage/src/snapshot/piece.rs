@@ -10,6 +10,7 @@ use bravo_model::{Key, Value};
 use super::additions::{ADDITIONS_MAX, Additions};
 use super::bundle::Bundle;
 use super::error::SnapshotError;
+use super::frames::GONE;
 use super::record::{Added, Bundled, Extra, InFile, Line, Record};
 use super::source::{Extent, Source};
 use crate::state::{Filter, Page, Probed};
@@ -17,14 +18,16 @@ use crate::state::{Filter, Page, Probed};
 const BUFFER_BYTES: usize = 64 << 10;
 /// The lengths of a key and a value.
 const ROW_BYTES_MIN: usize = 5;
+/// No value lies before the first key.
+pub(super) const NOWHERE: Range<u32> = 0..0;
 
-/// The keys of some rows, and where their values are.
+/// The keys of some rows, and where their values are: [`NOWHERE`] if they are gone.
 type Split<'a> = Vec<(&'a [u8], Range<u32>)>;
 
 /// Some neighbouring rows as one zstd frame, in the file of the snapshot that wrote it.
 #[derive(Clone, Debug)]
 pub(super) struct Piece {
-    /// The first row's key.
+    /// The first key of its own frame. An addition may have removed that row.
     pub(super) first: Key,
     /// Without those of additions.
     pub(super) rows: u64,
@@ -47,6 +50,7 @@ impl Piece {
             Ok::<_, SnapshotError>(Self { first, rows, body, hash, bundle: None, additions: None })
         };
         let mut piece = frame(record)?;
+        let rows_left = if let Extra::Revised(_, rows) = extra { Some(rows) } else { None };
         match extra {
             Extra::Nothing => {}
             Extra::Bundled(Bundled { members, files }) => {
@@ -54,11 +58,13 @@ impl Piece {
                 let files = files.into_iter().map(used).collect::<Result<_, _>>()?;
                 piece.bundle = Some(Arc::new(Bundle { members, files }));
             }
-            Extra::Added(Added { hash, records }) if records.len() <= ADDITIONS_MAX => {
+            Extra::Added(Added { hash, records }) | Extra::Revised(Added { hash, records }, _) => {
+                if records.len() > ADDITIONS_MAX {
+                    return Err(piece.damaged("a piece has too many additions"));
+                }
                 let frames = records.into_iter().map(frame).collect::<Result<_, _>>()?;
-                piece.additions = Some(Arc::new(Additions { hash, frames }));
+                piece.additions = Some(Arc::new(Additions { hash, frames, rows_left }));
             }
-            Extra::Added(_) => return Err(piece.damaged("a piece has too many additions")),
         }
         Ok(piece)
     }
@@ -77,7 +83,7 @@ impl Piece {
             Extra::Bundled(Bundled { members: bundle.members, files })
         } else if let Some(additions) = &self.additions {
             let records = additions.frames.iter().map(place).collect::<Result<_, _>>()?;
-            Extra::Added(Added { hash: additions.hash, records })
+            Added { hash: additions.hash, records }.leaving(additions.rows_left)
         } else {
             Extra::Nothing
         };
@@ -104,18 +110,27 @@ impl Piece {
         self.page_of(&raw, self.split(&raw)?)
     }
 
-    /// The same if it has this key, and else a filter.
+    /// The same if a frame has this key, and else a filter.
     pub(super) fn probe(&self, key: &Key) -> Result<Probed, SnapshotError> {
         let (raw, key) = (self.all_raw()?, key.as_slice());
         let rows = self.split(&raw)?;
-        if rows.len() as u64 != self.row_count() {
-            return Err(self.damaged("a piece has another number of rows than its index says"));
-        }
+        self.must_count(rows.len(), self.rows_written())?;
         // Neighbours differ at their ends.
         if rows.iter().any(|(other, _)| other.last() == key.last() && *other == key) {
-            return self.page_of(&raw, rows).map(Probed::Has);
+            let page = self.page_of(&raw, rows)?;
+            self.must_count(page.rows(), self.row_count())?;
+            return Ok(Probed::Has(page));
         }
         Ok(Probed::Lacks(Filter::of_bytes(rows.iter().map(|(key, _)| *key))))
+    }
+
+    /// An error unless as many rows were found as its index says.
+    pub(super) fn must_count(&self, found: usize, said: u64) -> Result<(), SnapshotError> {
+        if found as u64 == said {
+            Ok(())
+        } else {
+            Err(self.damaged("a piece has another number of rows than its index says"))
+        }
     }
 
     /// Its frames, one after the other.
@@ -126,23 +141,27 @@ impl Piece {
         Ok(self.frames().map(Self::raw).collect::<Result<Vec<_>, _>>()?.concat().into())
     }
 
-    fn split<'a>(&self, raw: &'a [u8]) -> Result<Split<'a>, SnapshotError> {
-        split(raw, self.row_count()).ok_or_else(|| self.damaged("a piece ends inside a row"))
+    pub(super) fn split<'a>(&self, raw: &'a [u8]) -> Result<Split<'a>, SnapshotError> {
+        split(raw, self.rows_written()).ok_or_else(|| self.damaged("a piece ends inside a row"))
     }
 
     fn page_of(&self, raw: &Value, mut rows: Split<'_>) -> Result<Page, SnapshotError> {
         if self.additions.is_some() {
             rows.sort_by(|one, other| order(one.0, other.0));
         }
+        if self.rows_left().is_some() {
+            keep_newest(&mut rows);
+        }
         let begins_right = rows.first().is_some_and(|(key, _)| *key == self.first.as_slice());
         if !begins_right || !rows.is_sorted_by(|one, next| order(one.0, next.0).is_lt()) {
             return Err(self.damaged("its rows are out of order"));
         }
+        rows.retain(|(_, value)| *value != NOWHERE);
         Ok(Page::of_rows(raw.clone(), &rows))
     }
 
     /// Its own frame, checked and decompressed.
-    fn raw(&self) -> Result<Vec<u8>, SnapshotError> {
+    pub(super) fn raw(&self) -> Result<Vec<u8>, SnapshotError> {
         let mut frame = vec![0; self.body.bytes as usize];
         self.body.clone().read_exact(&mut frame).map_err(SnapshotError::io("read", &self.body.source.path))?;
         if blake3::hash(&frame) != self.hash {
@@ -168,11 +187,22 @@ impl Piece {
 
 /// That of their bytes. The first sixteen mostly decide, which needs no call of `memcmp`.
 #[inline]
-fn order(one: &[u8], other: &[u8]) -> Ordering {
+pub(super) fn order(one: &[u8], other: &[u8]) -> Ordering {
     match one.first_chunk().zip(other.first_chunk()) {
         Some((one, other)) if one != other => u128::from_be_bytes(*one).cmp(&u128::from_be_bytes(*other)),
         _ => one.cmp(other),
     }
+}
+
+/// Of neighbours with one key, the last.
+pub(super) fn keep_newest<V>(rows: &mut Vec<(&[u8], V)>) {
+    rows.dedup_by(|later, kept| {
+        let is_same = later.0.last() == kept.0.last() && later.0 == kept.0;
+        if is_same {
+            std::mem::swap(later, kept);
+        }
+        is_same
+    });
 }
 
 fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
@@ -185,8 +215,10 @@ fn split(raw: &[u8], rows_expected: u64) -> Option<Split<'_>> {
     while let Some((length, row)) = rest.split_first() {
         let (key, row) = row.split_at_checked(usize::from(*length)).filter(|(key, _)| key.len() <= Key::BYTES_MAX)?;
         let (length, row) = row.split_first_chunk()?;
-        rest = row.get(u32::from_le_bytes(*length) as usize..)?;
-        rows.push((key, (raw.len() - row.len()) as u32..(raw.len() - rest.len()) as u32));
+        let (start, value) = ((raw.len() - row.len()) as u32, u32::from_le_bytes(*length));
+        let value = if value == GONE { NOWHERE } else { start..start.checked_add(value)? };
+        rest = row.get(value.len()..)?;
+        rows.push((key, value));
     }
     Some(rows)
 }

@@ -18,6 +18,8 @@ pub(super) enum Extra {
     Nothing,
     Bundled(Bundled),
     Added(Added),
+    /// Additions that may replace and remove rows, and how many rows are left in all.
+    Revised(Added, u64),
 }
 
 /// Where a piece lies, or the list of a bundle.
@@ -46,6 +48,16 @@ pub(super) struct Bundled {
 pub(super) struct Added {
     pub(super) hash: [u8; 32],
     pub(super) records: Vec<Record>,
+}
+
+impl Added {
+    /// With the number of rows that are left, if the piece is revised.
+    pub(super) fn leaving(self, rows: Option<u64>) -> Extra {
+        match rows {
+            Some(rows) => Extra::Revised(self, rows),
+            None => Extra::Added(self),
+        }
+    }
 }
 
 fn write_key<S: Serializer>(key: &Key, to: S) -> Result<S::Ok, S::Error> {

@@ -62,9 +62,7 @@ impl SnapshotRows {
 
 fn merged(piece: &Piece) -> Result<Vec<(Key, Value)>, SnapshotError> {
     let page = piece.page()?;
-    if page.rows() as u64 != piece.row_count() {
-        return Err(piece.damaged("a piece has another number of rows than its index says"));
-    }
+    piece.must_count(page.rows(), piece.row_count())?;
     Ok(page.keyed().map(|(key, value)| (key, Value::copy_from_slice(value))).collect())
 }
 

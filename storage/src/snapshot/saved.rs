@@ -54,7 +54,7 @@ impl Saved for SnapshotFile {
     }
 
     fn takes_additions(&self) -> bool {
-        self.version == format::VERSION
+        self.version >= format::VERSION_ADDITIONS
     }
 }
 

@@ -11,7 +11,7 @@ use super::record::Record;
 impl SnapshotFile {
     /// All of it as one file that leans on no other and has no bundles. It is made while it is read.
     pub fn whole(&self) -> Result<impl Read + Send + use<>, SnapshotError> {
-        let version = if self.version == format::VERSION { format::VERSION } else { format::VERSION_FLAT };
+        let version = if self.version >= format::VERSION_ADDITIONS { self.version } else { format::VERSION_FLAT };
         let header = format::header(version, self.meta());
         let pieces = || Unfolded::new(self.pieces.clone(), 0).map(|piece| piece.map_err(io::Error::other));
         let count =

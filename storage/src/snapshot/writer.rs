@@ -14,7 +14,7 @@ use super::name::SnapshotName;
 use super::piece::Piece;
 use super::room::Room;
 use super::temp::Temp;
-use crate::state::{Frozen, Moment};
+use crate::state::{Frozen, Moment, Revised, Revision};
 
 /// So many pieces that have additions and got no new one are written anew by one snapshot, so that they can be bundled.
 const FOLDED_MAX: usize = 16;
@@ -34,7 +34,8 @@ impl Base {
     /// That of a snapshot which leans on this one.
     fn next_version(&self) -> u32 {
         let allowed = match self.rules {
-            rules::ADDITIONS.. => format::VERSION,
+            rules::REVISIONS.. => format::VERSION,
+            rules::ADDITIONS.. => format::VERSION_ADDITIONS,
             rules::BUNDLES.. => format::VERSION_BUNDLES,
             _ => format::VERSION_FLAT,
         };
@@ -97,13 +98,15 @@ impl SnapshotWriter {
     }
 }
 
-/// Goes through the pieces of the last snapshot: each is used again, is added to, or its rows are written anew.
+/// Goes through the pieces of the last snapshot: each is used again, is added to or revised, or its rows are written anew.
 pub(super) struct Pass<'a> {
     draft: Draft,
     frozen: &'a Frozen,
     /// Where rows begin that are still to be written.
     unwritten: Option<Key>,
     may_add: bool,
+    /// There if pieces may be revised.
+    revised: Option<Revised<'a>>,
     folded: usize,
 }
 
@@ -111,8 +114,11 @@ impl<'a> Pass<'a> {
     /// Gives the draft all rows of the view, which must not be older than `base`.
     pub(super) fn run(draft: Draft, frozen: &Frozen, base: Option<&Base>) -> Result<Draft, SnapshotError> {
         let old = base.map_or(&[][..], |base| &base.file.pieces);
-        let may_add = base.is_some_and(|base| base.next_version() == format::VERSION);
-        let mut pass = Pass { draft, frozen, unwritten: old.is_empty().then_some(Key::LOWEST), may_add, folded: 0 };
+        let may_add = base.is_some_and(|base| base.next_version() >= format::VERSION_ADDITIONS);
+        let revised =
+            base.filter(|base| base.next_version() == format::VERSION).map(|base| Revised::new(frozen, base.moment));
+        let mut pass =
+            Pass { draft, frozen, unwritten: old.is_empty().then_some(Key::LOWEST), may_add, revised, folded: 0 };
         pass.over(old, Key::LOWEST, None, base.map(|base| base.moment))?;
         pass.write_until(None)?;
         Ok(pass.draft)
@@ -141,7 +147,12 @@ impl<'a> Pass<'a> {
                 self.over(&piece.unfolded()?, start, end, None)?;
             } else if let Some(rows) = self.added_to(piece, &start, end) {
                 self.write_until(Some(&start))?;
-                self.draft.add_to(piece, &rows)?;
+                let rows: Vec<_> = rows.iter().map(|(key, value)| (key.as_slice(), Some(&value[..]))).collect();
+                self.draft.add_to(piece, &rows, None)?;
+            } else if let Some(Revision { rows, row_count }) = self.revision_of(piece, &start, end)? {
+                self.write_until(Some(&start))?;
+                let rows: Vec<_> = rows.iter().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
+                self.draft.add_to(piece, &rows, Some(row_count))?;
             } else {
                 self.unwritten.get_or_insert(start);
             }
@@ -154,6 +165,15 @@ impl<'a> Pass<'a> {
         let to = to.filter(|to| self.may_add && to.tag() == piece.first.tag())?;
         let rows = self.frozen.added_to(piece.whole_hash(), from, to, piece.room())?;
         rows.iter().all(|(key, value)| *key > piece.first && value.len() <= VALUE_BYTES_MAX).then_some(rows)
+    }
+
+    /// What was written to in the range of a piece, if that is known and makes an addition.
+    fn revision_of(&mut self, piece: &Piece, from: &Key, to: Option<&Key>) -> Result<Option<Revision>, SnapshotError> {
+        let room = piece.room_to_revise();
+        let to = to.filter(|to| room > 0 && *from == piece.first && to.tag() == from.tag());
+        let Some((revised, to)) = self.revised.as_mut().zip(to) else { return Ok(None) };
+        let is_short = |value: &Option<Value>| value.as_ref().is_none_or(|value| value.len() <= VALUE_BYTES_MAX);
+        Ok(revised.within(from, to, room)?.filter(|revision| revision.rows.iter().all(|(_, value)| is_short(value))))
     }
 
     fn write_until(&mut self, to: Option<&Key>) -> Result<(), SnapshotError> {

@@ -126,6 +126,32 @@ impl Frozen {
         (slots.len() <= rows_max && self.health().is_ok()).then(|| rows.collect())
     }
 
+    /// How many rows have `from <= key < to`. Only pages that cross an end of the range, or lie below a newer layer, may be read.
+    pub(super) fn count(&self, from: &Key, to: &Key) -> Result<usize, EngineError> {
+        let (view, mut count) = (&*self.view, 0);
+        for page in view.reader.plain_in(&view.pages, from, Some(to)) {
+            let page = page?;
+            count += if page.lies_within(from, to) {
+                page.live()
+            } else {
+                let keys = view.reader.keys(&page)?;
+                let [begin, end] = [from, to].map(|edge| keys.find(edge).unwrap_or_else(|above| above));
+                (begin..end).filter(|position| page.is_live(*position)).count()
+            };
+        }
+        let Some((lowest, upper)) = view.layers.split_last() else { return Ok(count) };
+        // It has no tombstones, and no key that counts in a page.
+        count += lowest.range(from, Some(to)).count();
+        let mut slots = BTreeMap::new();
+        slots.extend(upper.iter().rev().flat_map(|layer| layer.range(from, Some(to))));
+        for (key, slot) in slots {
+            let in_page = || view.reader.position(&*view.reader.plain(view.pages.covering(key)?, key)?, key);
+            count += usize::from(slot.is_some());
+            count -= usize::from(lowest.get(key).is_some() || in_page().is_some());
+        }
+        Ok(count)
+    }
+
     /// BLAKE3 over all rows, each as length and bytes of its key, then length and bytes of its
     /// value: equal on all replicas at one applied index.
     pub fn digest(&self) -> Result<[u8; 32], EngineError> {

@@ -41,6 +41,7 @@ impl StateStore {
     /// The view for a snapshot that begins now.
     pub fn freeze_for_snapshot(&mut self) -> Frozen {
         (self.growth.added, self.growth.killed) = (0, 0);
+        self.changes.list_anew();
         self.freeze()
     }
 

@@ -31,12 +31,12 @@ impl Default for Layer {
 }
 
 /// What one row weighs in memory.
-pub(crate) fn weight_of(value: &Value) -> u64 {
+pub(crate) fn weight_of(value: &[u8]) -> u64 {
     ROW_OVERHEAD + value.len() as u64
 }
 
 fn weight(slot: &Slot) -> u64 {
-    slot.as_ref().map_or(ROW_OVERHEAD, weight_of)
+    slot.as_deref().map_or(ROW_OVERHEAD, weight_of)
 }
 
 impl Layer {

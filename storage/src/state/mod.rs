@@ -34,11 +34,13 @@ mod page;
 mod page_index;
 mod page_keys;
 mod reader;
+mod revised;
 mod rows;
 mod saved;
 mod spill;
 mod spilled;
 mod store;
+mod written;
 
 #[cfg(test)]
 mod tests;
@@ -54,6 +56,7 @@ pub use maintain::Maintenance;
 pub use options::{End, SpillTable, StateOptions};
 pub use page::{Page, PageId};
 pub use reader::{LocalPages, PageCache};
+pub(crate) use revised::{Revised, Revision};
 pub use saved::{Probed, Saved, SavedPiece};
 pub use spilled::{Place, RowId, SpilledRow};
 pub use store::StateStore;

@@ -160,6 +160,11 @@ impl PageMeta {
         self.rows
     }
 
+    /// How many of them still count.
+    pub(super) fn live(&self) -> usize {
+        self.live
+    }
+
     /// Whether its range goes up to `key`, or beyond.
     pub(super) fn reaches(&self, key: &Key) -> bool {
         match &self.end {

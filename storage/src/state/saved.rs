@@ -24,7 +24,7 @@ pub trait Saved: Send + Sync {
     /// How many pieces there are.
     fn pieces(&self) -> usize;
 
-    /// The first key of a piece.
+    /// Where the keys of a piece begin.
     fn first_key(&self, piece: usize) -> Key;
 
     /// One piece, which can be read for as long as it is held.
@@ -66,7 +66,7 @@ pub trait SavedPiece: Send + Sync {
 
 /// Whether a piece has a key.
 pub enum Probed {
-    /// It does, and these are its rows.
+    /// It does or did, and these are its rows.
     Has(Page),
     /// It does not. A filter of its keys takes far less time than a page, since it needs no order.
     Lacks(Filter),
@@ -142,6 +142,7 @@ impl StateStore {
 
     /// `snapshot` has the rows of that moment. From now on its pieces stand in for rows that memory has no room for.
     pub fn saved(&mut self, snapshot: Arc<dyn Saved>, moment: Moment) {
+        self.changes.written.forget_until(moment);
         let (files, grown, stale) = (snapshot.files(), Vec::new(), Vec::new());
         let earlier = self.newest.as_ref().map_or(moment, |before| before.moment);
         let newest = self.newest.insert(Newest { snapshot, moment, earlier, files, open: None, grown, stale });

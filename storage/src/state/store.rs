@@ -93,8 +93,8 @@ impl StateStore {
             self.frozen.extend(self.draining.take().map(Arc::new));
         }
         let layers = self.frozen.iter().rev().cloned().collect();
-        let changes = self.changes.clone();
-        Frozen::new(self.pages.clone(), layers, self.reader.clone(), (changes, self.changes.moment()))
+        let moment = self.changes.moment();
+        Frozen::new(self.pages.clone(), layers, self.reader.clone(), (self.changes.clone(), moment))
     }
 
     /// Bytes held in memory: rows with their overhead in all layers, and the index of pages.
@@ -297,14 +297,14 @@ impl Txn for StateStore {
             draining.remove(&key);
         }
         let is_new = self.active.put(key, Some(value));
-        self.changes.note(&key, is_new);
+        self.changes.note(&key, is_new, self.options.memory_bytes_max);
         if is_new && self.frozen.is_empty() {
             self.kill(&key);
         }
     }
 
     fn delete(&mut self, key: &Key) {
-        self.changes.note(key, false);
+        self.changes.note(key, false, self.options.memory_bytes_max);
         if let Some(draining) = &mut self.draining {
             draining.remove(key);
         }

@@ -23,6 +23,8 @@ enum Extra {
     Bundled(u16, Vec<(Option<SnapshotName>, u64)>),
     /// The hash of all frames, and the places of the additions.
     Added([u8; 32], Vec<Place>),
+    /// The same, and how many rows they leave.
+    Revised([u8; 32], Vec<Place>, u64),
 }
 
 /// A sound snapshot gives its rows, damage gives no others, and what is sent on to another node has the same.
@@ -82,7 +84,7 @@ struct Made {
 /// Puts any pieces into a file with sound checksums: see `storage/src/snapshot/mod.rs`.
 fn make(input: &mut Input<'_>) -> Made {
     let (version, meta) = (input.byte(), input.bytes());
-    let version = if version % 8 == 7 { 4 } else { u32::from(version % 4) };
+    let version = [0_u32, 1, 2, 3, 5, 1, 2, 4][usize::from(version % 8)];
     let mut header = [&b"BRAVOSNP"[..], &version.to_le_bytes(), &(meta.len() as u32).to_le_bytes(), meta].concat();
     let mut is_honest = !input.damage(&mut header) && version != 0;
     header.extend(crc32c::crc32c(&header).to_le_bytes());
@@ -109,7 +111,8 @@ fn make(input: &mut Input<'_>) -> Made {
         // The last piece that begins in a table may have rows of the next, and is in no bundle.
         lines.push(match usize::from(input.byte() % 4).min(table - 1) {
             0 => (places.remove(0), Extra::Nothing),
-            count @ ..3 if version == 4 => {
+            1 if version == 5 => revised(places.remove(0), input, (&mut bytes, &mut rows, &mut is_honest)),
+            count @ ..3 if version >= 4 => {
                 let own = places.remove(0);
                 let hash = blake3::hash(&own.5).into();
                 (own, Extra::Added(hash, places.drain(..count).rev().collect()))
@@ -140,6 +143,24 @@ fn make(input: &mut Input<'_>) -> Made {
 
 fn row(key: &[u8], value: &[u8]) -> Vec<u8> {
     [&[key.len() as u8], key, &(value.len() as u32).to_le_bytes(), value].concat()
+}
+
+/// Adds a frame to the file that replaces or removes the first row of a piece, and gives their line of the index.
+fn revised(
+    own: Place,
+    input: &mut Input<'_>,
+    (file, rows, is_honest): (&mut Vec<u8>, &mut Rows, &mut bool),
+) -> (Place, Extra) {
+    let (key, value, is_gone) = (Key::new(&own.4), input.bytes(), own.3 > 1 && input.byte().is_multiple_of(2));
+    let mut plain = if is_gone { [&[own.4.len() as u8], &own.4[..], &[0xff; 4]].concat() } else { row(&own.4, value) };
+    rows.retain(|row| row.0 != key || !is_gone);
+    rows.iter_mut().filter(|row| row.0 == key).for_each(|row| row.1 = Value::copy_from_slice(value));
+    *is_honest &= !input.damage(&mut plain);
+    let frame = zstd::bulk::compress(&plain, 1).unwrap();
+    let place = (None, file.len() as u64, frame.len() as u64, 1, own.4.clone(), blake3::hash(&frame).into());
+    file.extend(frame);
+    let extra = Extra::Revised(blake3::hash(&own.5).into(), vec![place], own.3 - u64::from(is_gone));
+    (own, extra)
 }
 
 /// Adds the list of these members to the file, and gives their line of the index.

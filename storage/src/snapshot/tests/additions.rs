@@ -1,22 +1,14 @@
 //! Tables whose keys come in no order.
 
-use std::collections::BTreeMap;
-use std::io::Read as _;
 use std::os::unix::fs::FileExt;
 
-use bravo_model::{Key, Read, Txn, Value, rules};
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use bravo_model::{Key, Read, Txn, rules};
 
 use super::super::*;
 use super::node::*;
 
 fn additions_of(file: &SnapshotFile) -> impl Iterator<Item = &piece::Piece> {
     file.pieces.iter().flat_map(piece::Piece::added)
-}
-
-fn rows_of(file: &SnapshotFile) -> Vec<(Key, Value)> {
-    file.rows().map(Result::unwrap).collect()
 }
 
 /// A node with so many rows of table 1 in pieces, and a snapshot after some more came among them.
@@ -30,15 +22,6 @@ fn grown(rules: u32, rows: u32) -> (Node, SnapshotFile) {
     let file = node.snapshot();
     node.settle();
     (node, file)
-}
-
-/// What another node gets.
-fn sent(file: &SnapshotFile) -> SnapshotFile {
-    let (dir, mut bytes) = (tempfile::tempdir().unwrap(), Vec::new());
-    file.whole().unwrap().read_to_end(&mut bytes).unwrap();
-    let mut receiver = SnapshotReceiver::new(dir.path(), GROUP, file.name()).unwrap();
-    receiver.write_chunk(&bytes).unwrap();
-    receiver.finish().unwrap()
 }
 
 #[test]
@@ -197,91 +180,4 @@ fn a_damaged_addition_is_noticed_by_all_who_read_it() {
     assert!(file.scrub(&Key::LOWEST, u64::MAX).is_err());
     assert!(file.rows().any(|row| row.is_err()));
     assert!(node.store.get(&addition.first).is_none() && node.store.health().is_err());
-}
-
-/// A store and a plain map that get the same writes.
-struct Both {
-    node: Node,
-    plain: BTreeMap<Key, Value>,
-    rng: StdRng,
-    next: u32,
-}
-
-impl Both {
-    fn put(&mut self, key: Key) {
-        // Of so few values that some come again.
-        let value = value(1, self.rng.random_range(0..3));
-        self.node.store.put(key, value.clone());
-        self.plain.insert(key, value);
-    }
-
-    /// Table 3 is in no order of spilling.
-    fn key(n: u32) -> Key {
-        key([1, 3][n as usize % 2], scattered(n))
-    }
-
-    fn add(&mut self, rows: u32) {
-        self.next += rows;
-        (self.next - rows..self.next).for_each(|n| self.put(Self::key(n)));
-    }
-
-    /// One of the newest, or any.
-    fn pick(&mut self) -> Key {
-        let among = if self.rng.random() { 300 } else { self.next };
-        Self::key(self.next - self.rng.random_range(0..among))
-    }
-
-    fn go_on(&mut self) {
-        for _ in 0..self.rng.random_range(0..6) {
-            let (key, rows) = (self.pick(), self.rng.random_range(0..200));
-            assert_eq!(self.node.store.get(&key), self.plain.get(&key).cloned());
-            match self.rng.random_range(0..10) {
-                0..4 => self.add(rows),
-                4 => self.put(key),
-                5 => {
-                    self.node.store.delete(&key);
-                    self.plain.remove(&key);
-                }
-                6 => drop(self.node.store.maintain()),
-                _ => self.node.settle(),
-            }
-        }
-    }
-}
-
-#[test]
-fn a_store_that_is_written_everywhere_and_its_snapshots_answer_like_a_plain_map() {
-    for seed in 0..std::env::var("BRAVO_STORE_SEEDS").map_or(4, |seeds| seeds.parse().unwrap()) {
-        let node = Node::new([150_000, 1_000_000, 2_000_000, 3_000_000][seed as usize % 4]);
-        let mut both = Both { node, plain: BTreeMap::new(), rng: StdRng::seed_from_u64(seed), next: 0 };
-        both.add(30_000);
-        let mut most = 0;
-        for round in 0..40 {
-            both.go_on();
-            let other = both.rng.random_ratio(1, 3).then(|| both.node.store.freeze());
-            both.go_on();
-            let (view, then) = (both.node.store.freeze_for_snapshot(), all(&both.plain));
-            drop(other);
-            both.go_on();
-            let detached = both.node.base.as_ref().filter(|_| round % 5 == 0).map(|base| base.detach(&view).unwrap());
-            let begun = both.node.begin(view);
-            both.go_on();
-            // Now and then the disk is full at the end.
-            if both.rng.random_ratio(7, 8) {
-                let file = both.node.finish(begun);
-                most = file.pieces.iter().map(|piece| piece.added().len()).fold(most, usize::max);
-                assert!(rows_of(&sent(&file)) == then, "seed {seed}, round {round}");
-            }
-            assert!(detached.is_none_or(|view| all(&view) == then), "seed {seed}, round {round}");
-            if both.rng.random_ratio(1, 12) {
-                both.node.snapshot();
-                both.node.restart();
-            }
-        }
-        assert!(most > 1, "too little in seed {seed}");
-        assert!(all(&both.node.store) == all(&both.plain), "seed {seed}");
-        both.plain.keys().for_each(|key| both.node.store.delete(key));
-        both.node.settle();
-        assert_eq!((both.node.store.bytes(), both.node.store.health().is_ok()), (0, true), "seed {seed}");
-    }
 }

@@ -5,3 +5,5 @@ mod files;
 mod growth;
 mod node;
 mod pages;
+mod random;
+mod revisions;

@@ -1,5 +1,6 @@
 //! What the tests of pages and bundles work with.
 
+use std::io::Read as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -142,4 +143,21 @@ pub(super) fn all(rows: &impl Read) -> Vec<(Key, Value)> {
 
 pub(super) fn bundles_of(file: &SnapshotFile) -> impl Iterator<Item = &piece::Piece> {
     file.pieces.iter().filter(|piece| piece.bundle.is_some())
+}
+
+pub(super) fn rows_of(file: &SnapshotFile) -> Vec<(Key, Value)> {
+    file.rows().map(Result::unwrap).collect()
+}
+
+/// What another node gets.
+pub(super) fn sent(file: &SnapshotFile) -> SnapshotFile {
+    let (dir, mut bytes) = (tempfile::tempdir().unwrap(), Vec::new());
+    file.whole().unwrap().read_to_end(&mut bytes).unwrap();
+    let mut receiver = SnapshotReceiver::new(dir.path(), GROUP, file.name()).unwrap();
+    receiver.write_chunk(&bytes).unwrap();
+    receiver.finish().unwrap()
+}
+
+pub(super) fn revised_of(file: &SnapshotFile) -> usize {
+    file.pieces.iter().filter_map(piece::Piece::rows_left).count()
 }
