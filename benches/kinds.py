@@ -64,6 +64,13 @@ def add(cluster: Cluster, kind: Kind, numbers: range) -> None:
         left -= len(jobs)
 
 
+def work_off(cluster: Cluster) -> str:
+    before = cluster.cpu_seconds()
+    rate = cluster.work_off(TURN_S)
+    cost = (cluster.cpu_seconds() - before) / max(rate * TURN_S, 1) * 1e5
+    return f"worked off at {rate:.0f} jobs/s, {cost:.1f} CPU-s per 100,000, with {cluster.memory_mib()} MiB"
+
+
 def measure(cluster: Cluster, name: str, jobs: int, seconds: int) -> None:
     part = jobs // PARTS
     for end in range(part, jobs + 1, part):
@@ -77,7 +84,7 @@ def measure(cluster: Cluster, name: str, jobs: int, seconds: int) -> None:
     print({state: queue[state] for state in ("ready", "scheduled", "blocked", "leased", "succeeded_total")})
     if queue["ready"]:
         for _ in range(0, seconds, TURN_S):
-            print(f"{name}: worked off at {cluster.work_off(TURN_S):.0f} jobs/s, with {cluster.memory_mib()} MiB", flush=True)
+            print(f"{name}: {work_off(cluster)}", flush=True)
 
 
 def main() -> None:

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bravo_model::command::NewJob;
 use bravo_model::rules::{self, Rules};
 use bravo_model::{Command, Entry, Envelope, Key, Read, Reply, Txn, Value, apply};
+use bravo_storage::cache::PageBlocks;
 use bravo_storage::snapshot::{Base, SnapshotName, SnapshotWriter};
 use bravo_storage::state::{MemoryEngine, SpillTable, StateOptions, StateStore};
 use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};
@@ -61,6 +62,16 @@ impl Replica {
         }
         (0..jobs / 10 / ENDED).for_each(|_| replica.end_jobs());
         replica
+    }
+
+    /// Another store over its snapshot, with so much disk for blocks.
+    fn opened(&self, disk_bytes: u64) -> StateStore {
+        let create = || PageBlocks::create(&self.folder.path().join("blocks"), 12 << 20, disk_bytes, Box::new(drop));
+        let blocks = (disk_bytes > 0).then(|| Arc::new(create().expect("a file")) as _);
+        let options = StateOptions { memory_bytes_max: 1, blocks, ..StateOptions::default() };
+        let mut store = StateStore::new(Arc::new(MemoryEngine::new()), options);
+        self.base.as_ref().expect("a snapshot").file.fill(&mut store).expect("a sound snapshot");
+        store
     }
 
     fn ask(&mut self, commands: impl IntoIterator<Item = Command>) {
@@ -130,6 +141,32 @@ fn reads_after_a_start(c: &mut Criterion) {
     group.finish();
 }
 
+/// One of 400,000 rows of 256 bytes is read from its piece: without blocks, with room for a tenth of them, and for all.
+fn reads_in_no_order(c: &mut Criterion) {
+    const ROWS: u64 = 400_000;
+    let key = |number: u64| Key::new(&[&[1][..], &number.to_be_bytes()].concat());
+    let filled = || {
+        let mut replica = Replica::new(1, rules::NEWEST);
+        for number in 0..ROWS {
+            replica.store.put(key(number), blake3::hash(&number.to_be_bytes()).to_hex().repeat(4).into());
+        }
+        replica.snapshot(0);
+        replica
+    };
+    let (mut group, mut replica) = (c.benchmark_group("in no order"), None);
+    for (name, disk_bytes) in [("no blocks", 0), ("few blocks", 10 << 20), ("blocks", 512 << 20)] {
+        let (mut store, mut number) = (None, 1_u64);
+        group.bench_function(name, |b| {
+            let store = store.get_or_insert_with(|| replica.get_or_insert_with(filled).opened(disk_bytes));
+            b.iter(|| {
+                number = number.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+                store.get(&key((number >> 32) % ROWS)).expect("a row")
+            });
+        });
+    }
+    group.finish();
+}
+
 fn benches(c: &mut Criterion) {
     let mut group = c.benchmark_group("snapshot");
     group.sample_size(10);
@@ -176,5 +213,5 @@ fn benches(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, reads_after_a_start);
+criterion_group!(all, benches, reads_after_a_start, reads_in_no_order);
 criterion_main!(all);

@@ -1,4 +1,4 @@
-//! Decoded pages of spilled rows. In memory only: what is below it is on this very disk already.
+//! Decoded pages of spilled rows, in memory.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Single values of spilled pages.
 //!
 //! ```text
-//!   decoded pages ──► values in memory ──► values on disk ──► the engine: a page is read and decoded
+//!   decoded pages ──► blocks ──► values in memory ──► values on disk ──► the engine: a page is read and decoded
 //! ```
 //!
 //! Jobs that are leased in order are neighbours, and a decoded page serves all of them. Values that are
@@ -19,7 +19,7 @@ use crate::state::{EngineError, RowId, SpilledRow};
 pub type PayloadCache = TieredCache<RowId>;
 
 impl PayloadCache {
-    /// A spilled row's value. It is read apart from the threads of the async runtime.
+    /// A spilled row's value. A whole page is read apart from the threads of the async runtime.
     pub async fn value(&self, row: &SpilledRow) -> Result<Value, EngineError> {
         if let Some(value) = row.decoded() {
             return Ok(value);

@@ -159,6 +159,16 @@ async fn a_restart_starts_cold_whatever_lies_in_the_folder() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_smaller_disk_tier_gives_back_the_room_of_a_larger_one() {
+    let dir = tempfile::tempdir().unwrap();
+    for disk_bytes in [512 << 20, 256 << 20, 0] {
+        open(dir.path(), disk_bytes).await.0.close().await;
+        let sizes = std::fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().metadata().unwrap().len());
+        assert_eq!(sizes.sum::<u64>(), disk_bytes as u64);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_disk_tier_that_cannot_be_opened_leaves_a_cache_in_memory() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("file");

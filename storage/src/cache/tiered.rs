@@ -206,6 +206,7 @@ async fn build<N: CacheName>(dir: &Path, options: &CacheOptions, on_disk: bool) 
     let shards = (options.memory_bytes / (4 * options.value_bytes_max)).clamp(1, SHARDS_MAX);
     let memory = memory.memory(options.memory_bytes).with_shards(shards);
     let builder = memory.with_weighter(|_: &CacheKey<N>, entry: &Entry| entry.value.len() + ENTRY_OVERHEAD).storage();
+    remove_earlier_files(dir);
     if !on_disk {
         return builder.build().await.map_err(|error| error.to_string());
     }
@@ -220,4 +221,12 @@ async fn build<N: CacheName>(dir: &Path, options: &CacheOptions, on_disk: bool) 
     let engine = engine.with_submit_queue_size_threshold(2 * write_bytes);
     let builder = builder.with_io_engine_config(PsyncIoEngineConfig::new()).with_engine_config(engine);
     builder.with_recover_mode(RecoverMode::None).build().await.map_err(|error| error.to_string())
+}
+
+/// foyer would leave those that a larger cache had. One that stays only takes room.
+fn remove_earlier_files(dir: &Path) {
+    let files = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    for file in files.filter(|file| file.file_name().as_encoded_bytes().starts_with(b"foyer-storage-")) {
+        std::fs::remove_file(file.path()).ok();
+    }
 }

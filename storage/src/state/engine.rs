@@ -41,3 +41,12 @@ pub trait Engine: Send + Sync {
         read();
     }
 }
+
+impl dyn Engine + '_ {
+    /// [`Engine::beside`] for a call that answers something.
+    pub(crate) fn watching<T>(&self, mut call: impl FnMut() -> T) -> T {
+        let mut done = None;
+        self.beside(&mut || done = Some(call()));
+        done.unwrap_or_else(call)
+    }
+}

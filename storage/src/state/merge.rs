@@ -13,6 +13,9 @@ use super::page_index::{PageIndex, PageMeta};
 use super::page_keys::{PageKeys, Walk};
 use super::reader::{self, PageReader};
 
+/// A pass that wants more values than these goes on with whole pages.
+const SINGLES_MAX: usize = 16;
+
 /// What a pass looks at.
 pub(super) struct Sources<'a> {
     /// Newest first.
@@ -87,14 +90,26 @@ struct PageRows<'a> {
     /// The key there.
     key: Option<Key>,
     decoded: Option<Arc<Page>>,
+    /// How many more values may be read without their page.
+    singles: usize,
 }
 
 impl<'a> PageRows<'a> {
     fn new(sources: &Sources<'a>, from: &Key, to: Option<&Key>) -> Result<Self, EngineError> {
         let (reader, cached, pages) =
             (sources.reader, sources.cached, sources.reader.plain_in(sources.pages, from, to));
-        let mut rows =
-            Self { reader, cached, pages, to: to.copied(), current: None, position: 0, key: None, decoded: None };
+        let singles = if cached { SINGLES_MAX } else { 0 };
+        let mut rows = Self {
+            reader,
+            cached,
+            pages,
+            to: to.copied(),
+            current: None,
+            position: 0,
+            key: None,
+            decoded: None,
+            singles,
+        };
         rows.enter(from)?;
         rows.settle()?;
         Ok(rows)
@@ -106,6 +121,7 @@ impl<'a> PageRows<'a> {
         let Some(meta) = self.pages.next().transpose()? else { return Ok(()) };
         let keys = match meta.keys() {
             Some(keys) => keys.clone(),
+            None if self.singles > 0 => self.reader.keys(&meta)?,
             None => reader::keys_of(&meta, self.decoded.insert(self.read(&meta)?))?,
         };
         self.position = if from <= meta.first() { 0 } else { keys.find(from).unwrap_or_else(|above| above) };
@@ -119,6 +135,13 @@ impl<'a> PageRows<'a> {
 
     fn value(&mut self) -> Result<Value, EngineError> {
         let (meta, _) = self.current.as_ref().ok_or_else(|| EngineError::Damaged("a page ended early".to_owned()))?;
+        let is_single = self.singles > 0 && self.decoded.is_none();
+        self.singles = self.singles.saturating_sub(1);
+        if is_single {
+            let (value, page) = self.reader.single(meta, self.position)?;
+            self.decoded = page;
+            return Ok(value);
+        }
         let page = self.decoded.take().map_or_else(|| self.read(meta), Ok)?;
         reader::value_of(meta.id, self.decoded.insert(page), self.position)
     }

@@ -15,6 +15,7 @@
 
 mod adopt;
 mod bundles;
+mod caches;
 mod changes;
 mod drain;
 mod engine;
@@ -45,6 +46,7 @@ mod written;
 #[cfg(test)]
 mod tests;
 
+pub use caches::{BlockCache, LocalPages, PageCache};
 pub use changes::Moment;
 pub use engine::{Engine, EngineError};
 pub use engine_memory::MemoryEngine;
@@ -55,7 +57,7 @@ pub(crate) use layer::weight_of;
 pub use maintain::Maintenance;
 pub use options::{End, SpillTable, StateOptions};
 pub use page::{Page, PageId};
-pub use reader::{LocalPages, PageCache};
+pub use page_keys::PageKeys;
 pub(crate) use revised::{Revised, Revision};
 pub use saved::{Probed, Saved, SavedPiece};
 pub use spilled::{Place, RowId, SpilledRow};

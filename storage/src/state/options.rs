@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bravo_model::{Key, Value};
 
-use super::reader::{LocalPages, PageCache};
+use super::caches::{BlockCache, LocalPages, PageCache};
 use super::store::StateStore;
 
 /// A table whose rows may move to the engine, and which of them first.
@@ -73,6 +73,8 @@ pub struct StateOptions {
     pub merge_batch: usize,
     /// Where decoded pages are kept for a while; shared by the groups of a node.
     pub cache: Arc<dyn PageCache>,
+    /// Where pages are kept that this cache keeps missing; shared likewise.
+    pub blocks: Option<Arc<dyn BlockCache>>,
 }
 
 impl Default for StateOptions {
@@ -87,6 +89,7 @@ impl Default for StateOptions {
             page_bytes: 64 << 10,
             merge_batch: 2048,
             cache: Arc::new(LocalPages::new(64)),
+            blocks: None,
         }
     }
 }

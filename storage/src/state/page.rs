@@ -136,8 +136,12 @@ impl Page {
 
     /// The rows of a piece. A page of the engine has no keys, and gives none.
     pub(crate) fn keyed(&self) -> impl Iterator<Item = (Key, &[u8])> {
-        let values = self.values.iter().map(|range| &self.raw[range.start as usize..range.end as usize]);
-        self.keys.iter().flat_map(|keys| keys.iter()).zip(values)
+        self.keys.iter().flat_map(|keys| keys.iter()).zip(self.values())
+    }
+
+    /// All values, in order.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &[u8]> {
+        self.values.iter().map(|range| &self.raw[range.start as usize..range.end as usize])
     }
 
     /// The value at `position`.

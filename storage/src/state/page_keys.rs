@@ -14,7 +14,7 @@ const RESTART: usize = 16;
 const SHORT: usize = 3;
 
 /// Sorted keys: their common prefix once, then what is left of each.
-pub(super) struct PageKeys {
+pub struct PageKeys {
     prefix: Key,
     tails: Box<[u8]>,
     count: usize,
@@ -112,7 +112,7 @@ impl PageKeys {
     }
 
     /// Bytes on the heap.
-    pub(super) fn heap_bytes(&self) -> u64 {
+    pub(crate) fn heap_bytes(&self) -> u64 {
         let starts = match &self.form {
             Form::Plain(_) => 0,
             Form::Front(starts) => starts.len() * 4,

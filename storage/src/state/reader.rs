@@ -1,70 +1,29 @@
-//! Reading pages: through a cache of decoded ones, and with a memory for failure.
+//! Reading pages: through the caches, and with a memory for failure.
 
-use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
 use bravo_model::{Key, Value};
-use parking_lot::Mutex;
 
+use super::caches::{BlockCache, PageCache};
 use super::engine::{Engine, EngineError};
 use super::filter::Filter;
+use super::options::StateOptions;
 use super::page::{Page, PageId};
 use super::page_index::PageMeta;
 use super::page_keys::{PageKeys, Walk};
 use super::saved::{Probed, SavedPiece};
 
-/// Keeps decoded pages for a while. Ids are unique in the process, so that one cache serves all
-/// groups of a node.
-pub trait PageCache: Send + Sync {
-    /// The page, if it is still kept.
-    fn get(&self, id: PageId) -> Option<Arc<Page>>;
-    /// Keeps the page.
-    fn insert(&self, id: PageId, page: Arc<Page>);
-    /// Forgets a page that will not be asked for again.
-    fn remove(&self, id: PageId);
-}
-
-/// The last few decoded pages, first in, first out: enough for tests and small stores.
-pub struct LocalPages {
-    pages: Mutex<VecDeque<(PageId, Arc<Page>)>>,
-    pages_max: usize,
-}
-
-impl LocalPages {
-    /// Keeps at most `pages_max` pages.
-    pub fn new(pages_max: usize) -> Self {
-        Self { pages: Mutex::default(), pages_max }
-    }
-}
-
-impl PageCache for LocalPages {
-    fn get(&self, id: PageId) -> Option<Arc<Page>> {
-        self.pages.lock().iter().rev().find(|(other, _)| *other == id).map(|(_, page)| page.clone())
-    }
-
-    fn insert(&self, id: PageId, page: Arc<Page>) {
-        let mut pages = self.pages.lock();
-        while pages.len() >= self.pages_max.max(1) {
-            pages.pop_front();
-        }
-        pages.push_back((id, page));
-    }
-
-    fn remove(&self, id: PageId) {
-        self.pages.lock().retain(|(other, _)| *other != id);
-    }
-}
-
 /// The store's and its frozen views' way to spilled rows.
 pub(super) struct PageReader {
     pub(super) engine: Arc<dyn Engine>,
     pub(super) cache: Arc<dyn PageCache>,
+    blocks: Option<Arc<dyn BlockCache>>,
     poison: OnceLock<EngineError>,
 }
 
 impl PageReader {
-    pub(super) fn new(engine: Arc<dyn Engine>, cache: Arc<dyn PageCache>) -> Self {
-        Self { engine, cache, poison: OnceLock::new() }
+    pub(super) fn new(engine: Arc<dyn Engine>, options: &StateOptions) -> Self {
+        Self { engine, cache: options.cache.clone(), blocks: options.blocks.clone(), poison: OnceLock::new() }
     }
 
     /// The first failure stays: what was answered since may be wrong.
@@ -103,16 +62,38 @@ impl PageReader {
         page
     }
 
+    /// The same for one that was read for a single row.
+    fn keep_for_rows(&self, meta: &PageMeta, page: Page) -> Arc<Page> {
+        self.offer(meta.id, &page, page.keys.as_ref().filter(|_| meta.keys().is_none()));
+        self.keep(meta, page)
+    }
+
+    pub(super) fn offer(&self, id: PageId, page: &Page, keys: Option<&Arc<PageKeys>>) {
+        if let Some(blocks) = &self.blocks {
+            blocks.offer(id, page, keys, &*self.engine);
+        }
+    }
+
+    pub(super) fn in_blocks(&self, id: PageId, position: usize) -> Option<Value> {
+        self.blocks.as_ref()?.value(id, position, &*self.engine)
+    }
+
+    /// Takes a page out of the caches.
+    pub(super) fn forget(&self, id: PageId) {
+        self.cache.remove(id);
+        if let Some(blocks) = &self.blocks {
+            blocks.remove(id);
+        }
+    }
+
     /// The page, past the cache: a whole pass must not push out what is hot.
     pub(super) fn page_uncached(&self, meta: &PageMeta) -> Result<Page, EngineError> {
         self.read(meta.id, meta.piece(), rows_of(meta)?)
     }
 
     /// Reads from a snapshot, under the engine's watch.
-    pub(super) fn beside<T>(&self, read: impl Fn() -> Result<T, EngineError>) -> Result<T, EngineError> {
-        let mut done = None;
-        self.engine.beside(&mut || done = Some(read()));
-        done.unwrap_or_else(read)
+    pub(super) fn beside<T>(&self, read: impl Fn() -> T) -> T {
+        self.engine.watching(read)
     }
 
     /// A piece that is no page yet.
@@ -141,7 +122,19 @@ impl PageReader {
 
     /// The keys of a page: from the index, or else from the page itself.
     pub(super) fn keys(&self, meta: &PageMeta) -> Result<Arc<PageKeys>, EngineError> {
-        meta.keys().map_or_else(|| keys_of(meta, &*self.page(meta)?), |keys| Ok(keys.clone()))
+        match self.keys_at_hand(meta) {
+            Some(keys) => Ok(keys),
+            None => keys_of(meta, &self.keep_for_rows(meta, self.page_uncached(meta)?)),
+        }
+    }
+
+    /// The same if that needs no read.
+    fn keys_at_hand(&self, meta: &PageMeta) -> Option<Arc<PageKeys>> {
+        if meta.is_bundle() {
+            return None;
+        }
+        let known = meta.keys().cloned().or_else(|| self.cache.get(meta.id)?.keys.clone());
+        known.or_else(|| self.blocks.as_ref()?.keys(meta.id))
     }
 
     /// Where `key` is in the page, if it still counts there.
@@ -161,18 +154,17 @@ impl PageReader {
         key: &Key,
         in_vain: impl FnOnce(Filter),
     ) -> Result<Option<(Arc<PageKeys>, usize)>, EngineError> {
-        let page = match (self.cache.get(meta.id), meta.piece()) {
-            (Some(page), _) => page,
-            (None, None) => self.page(meta)?,
+        let keys = match (self.keys_at_hand(meta), meta.piece()) {
+            (Some(keys), _) => keys,
+            (None, None) => self.keys(meta)?,
             (None, Some(piece)) => match self.beside(|| piece.probe(key))? {
-                Probed::Has(page) => self.keep(meta, page),
+                Probed::Has(page) => keys_of(meta, &self.keep_for_rows(meta, page))?,
                 Probed::Lacks(filter) => {
                     in_vain(filter);
                     return Ok(None);
                 }
             },
         };
-        let keys = keys_of(meta, &page)?;
         let position = keys.find(key).inspect_err(|_| in_vain(Filter::of(keys.iter())));
         Ok(position.ok().map(|position| (keys, position)))
     }
@@ -185,8 +177,20 @@ impl PageReader {
 
     /// The value at a position of the page.
     pub(super) fn value(&self, meta: &PageMeta, position: usize) -> Option<Value> {
-        let value = self.page(meta).and_then(|page| value_of(meta.id, &page, position));
-        value.map_err(|error| self.poison(error)).ok()
+        self.single(meta, position).map(|(value, _)| value).map_err(|error| self.poison(error)).ok()
+    }
+
+    /// The same, with the page unless the value was read without it.
+    pub(super) fn single(&self, meta: &PageMeta, position: usize) -> Result<(Value, Option<Arc<Page>>), EngineError> {
+        let rows = rows_of(meta)?;
+        let page = match self.cache.get(meta.id) {
+            Some(page) => page,
+            None => match self.in_blocks(meta.id, position) {
+                Some(value) => return Ok((value, None)),
+                None => self.keep_for_rows(meta, self.read(meta.id, meta.piece(), rows)?),
+            },
+        };
+        Ok((value_of(meta.id, &page, position)?, Some(page)))
     }
 }
 

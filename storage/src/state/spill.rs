@@ -326,7 +326,7 @@ impl StateStore {
         let pages = Arc::make_mut(&mut self.pages);
         for first in &plan.replaced {
             if let Some(old) = pages.remove(first) {
-                self.reader.cache.remove(old.id);
+                self.reader.forget(old.id);
             }
         }
         for page in plan.pages {

@@ -71,14 +71,18 @@ impl SpilledRow {
         RowId { page: self.page, position: u32::try_from(self.position).unwrap_or(u32::MAX) }
     }
 
-    /// The value, if its page is among the decoded ones.
+    /// The value, if its page is among the decoded ones, in memory or in blocks.
     pub fn decoded(&self) -> Option<Value> {
-        self.reader.cache.get(self.page)?.value(self.position)
+        match self.reader.cache.get(self.page) {
+            Some(page) => page.value(self.position),
+            None => self.reader.in_blocks(self.page, self.position),
+        }
     }
 
     /// Reads the page, for which it may have to wait for the disk.
     pub fn read(&self) -> Result<Value, EngineError> {
         let page = Arc::new(self.reader.read(self.page, self.piece.as_ref(), self.rows)?);
+        self.reader.offer(self.page, &page, page.keys.as_ref());
         self.reader.cache.insert(self.page, page.clone());
         reader::value_of(self.page, &page, self.position)
     }

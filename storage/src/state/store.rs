@@ -65,7 +65,7 @@ impl StateStore {
     }
 
     fn over(engine: Arc<dyn Engine>, options: StateOptions) -> Self {
-        let reader = Arc::new(PageReader::new(engine, options.cache.clone()));
+        let reader = Arc::new(PageReader::new(engine, &options));
         Self {
             options,
             reader,
@@ -222,7 +222,7 @@ impl StateStore {
     /// The page that begins with `first` is not needed any more.
     pub(super) fn forget_page(&mut self, first: &Key) -> Option<PageMeta> {
         let page = Arc::make_mut(&mut self.pages).remove(first)?;
-        self.reader.cache.remove(page.id);
+        self.reader.forget(page.id);
         self.dead.extend(page.piece().is_none().then_some(page.id));
         Some(page)
     }

@@ -243,3 +243,30 @@ async fn payloads_and_results_that_moved_to_disk_are_read_and_delivered_as_they_
     }
     embedded.stop_node(0).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn small_payloads_that_are_read_in_no_order_go_through_the_cache_on_disk() {
+    const JOBS: usize = 4_000;
+    let mut embedded = Embedded::start(1).await.unwrap();
+    embedded.stop_node(0).await;
+    let storage = &mut embedded.configs[0].storage;
+    (storage.memory_bytes_max, storage.cache_memory_bytes, storage.cache_disk_bytes) = (1 << 20, 1 << 20, 64 << 20);
+    embedded.start_node(0).await.unwrap();
+    embedded.settle(Duration::from_secs(20)).await.unwrap();
+    let (cluster, mut seqs) = (embedded.cluster(0), Vec::new());
+    let payload = |n: usize| Payload { json: false, bytes: n.to_be_bytes().repeat(200).into() };
+    for first in (0..JOBS).step_by(200) {
+        let jobs = (first..first + 200).map(|n| NewJob::new(name("cold"), name("default"), payload(n)));
+        seqs.extend(enqueue(&cluster, 0, jobs.collect()).await);
+    }
+    let blocks = embedded.configs[0].node.data_dir.join("cache/blocks");
+    let reading = async {
+        while std::fs::metadata(&blocks).unwrap().len() == 0 {
+            for n in (0..1_000).map(|n| n * 1_657 % JOBS) {
+                assert_eq!(read(&cluster, partition_group(0), seqs[n]).await, (Some(payload(n)), None));
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), reading).await.expect("pages become blocks");
+    embedded.stop_node(0).await;
+}

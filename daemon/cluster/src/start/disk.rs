@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use bravo_common::config::Config;
-use bravo_common::telemetry::events::CacheAsked;
-use bravo_storage::cache::{CacheOptions, PayloadCache};
 use bravo_storage::identity::DataDir;
 use bravo_storage::log::{LogOptions, SharedLog};
 use bravo_storage::state::Engines;
 
+use super::caches::Caches;
 use crate::disk_space::DiskSpace;
 use crate::raft::state::Calls;
 
@@ -20,7 +19,7 @@ pub(super) struct Disk {
     pub(super) engines: Engines,
     pub(super) calls: Calls,
     pub(super) snapshots: PathBuf,
-    pub(super) cache: PayloadCache,
+    pub(super) caches: Caches,
     pub(super) space: Arc<DiskSpace>,
 }
 
@@ -32,9 +31,9 @@ impl Disk {
             anyhow::Ok((log, Engines::open(&state).context("the state folder")?))
         });
         let (log, engines) = opened.await??;
-        let cache = PayloadCache::open(&data.cache().join("payloads"), payload_cache(config)).await?;
+        let caches = Caches::open(config, &data.cache()).await?;
         let space = DiskSpace::new(data.path(), &data.snapshot(), config.storage.disk_reserve_bytes);
-        Ok(Self { log, engines, calls: Calls::default(), snapshots: data.snapshot(), cache, space })
+        Ok(Self { log, engines, calls: Calls::default(), snapshots: data.snapshot(), caches, space })
     }
 }
 
@@ -44,20 +43,4 @@ fn log_options(config: &Config) -> LogOptions {
         cache_bytes: config.storage.log_cache_bytes as usize,
         queue_bytes_max: config.storage.log_queue_bytes_max as usize,
     }
-}
-
-/// The memory of the cache is shared alike by decoded pages and single values.
-fn payload_cache(config: &Config) -> CacheOptions {
-    CacheOptions {
-        name: "payloads",
-        memory_bytes: config.storage.cache_memory_bytes as usize / 2,
-        disk_bytes: config.storage.cache_disk_bytes as usize,
-        asked: cache_asked,
-        ..CacheOptions::default()
-    }
-}
-
-/// Counts what caches are asked.
-pub fn cache_asked(cache: &'static str, tier: &'static str, hit: bool) {
-    CacheAsked { cache, tier, hit }.emit();
 }

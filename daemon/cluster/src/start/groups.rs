@@ -6,8 +6,6 @@ use std::time::Duration;
 use bravo_common::config::Config;
 use bravo_common::ids::GroupId;
 use bravo_common::tasks::Tasks;
-use bravo_common::telemetry::events::CacheAsked;
-use bravo_storage::cache::DecodedPages;
 use bravo_storage::snapshot::SnapshotFile;
 use bravo_storage::state::{StateOptions, StateStore};
 use futures_util::{StreamExt, stream};
@@ -41,19 +39,18 @@ pub(super) async fn start(
 ) -> anyhow::Result<Vec<Group>> {
     let raft = Arc::new(raft_config(config)?);
     let groups = u64::from(partitions) + 1;
-    let asked = CacheAsked::counter(DecodedPages::CACHE, DecodedPages::TIER);
-    let pages = Arc::new(DecodedPages::counted_by(config.storage.cache_memory_bytes as usize / 2, asked));
     let sizes = (0..=GroupId::from(partitions)).map(|id| SnapshotFile::folder_bytes(&disk.snapshots, id));
     let shares = Shares::new(config.storage.memory_bytes_max, sizes);
     let start = async |id: GroupId, memory_bytes_max| {
         let options = StateOptions {
             memory_bytes_max,
             spill_order: spill_order::tables(),
-            cache: pages.clone(),
+            cache: disk.caches.pages.clone(),
+            blocks: disk.caches.blocks.clone(),
             ..StateOptions::default()
         };
         let state = StateStore::new(disk.calls.watch(disk.engines.engine(id)?), options);
-        let (cache, space) = (disk.cache.clone(), disk.space.clone());
+        let (cache, space) = (disk.caches.values.clone(), disk.space.clone());
         let replica = Replica::new(id, config.node.id, state, cache, effects.clone(), feed.clone(), space);
         replica.keep_marks_in(healing.damaged.clone());
         let network = NetworkFactory::new(transport.clone(), replica.clone());

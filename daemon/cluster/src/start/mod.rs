@@ -10,6 +10,7 @@
 //! with all of openraft, and builds for tests do not optimise the program.
 
 mod arrival;
+mod caches;
 mod certificates;
 mod disk;
 mod groups;
@@ -26,8 +27,8 @@ use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 
 pub use arrival::Arrival;
+pub use caches::cache_asked;
 pub use certificates::peer_tls;
-pub use disk::cache_asked;
 
 use crate::events::Feed;
 use crate::heal::Healing;
@@ -166,7 +167,7 @@ impl ClusterNode {
         }
         self.arrival.tasks.stop().await;
         self.arrival.transport.close().await;
-        self.disk.cache.close().await;
+        self.disk.caches.values.close().await;
         let log = self.disk.log;
         let _ = tokio::task::spawn_blocking(move || log.close()).await;
     }

@@ -49,10 +49,11 @@ section! {
         disk_reserve_bytes: u64 = 256 * MIB, int(0, 16_384 * GIB);
         /// Bytes of live state kept in memory, over all groups. What is colder moves to disk.
         memory_bytes_max: u64 = 384 * MIB, int(16 * MIB, 1_024 * GIB);
-        /// Bytes of memory for what was moved to disk and read again: half for pages of rows, half for single
-        /// payloads and results. Memory is taken as it fills.
+        /// Bytes of memory for what was moved to disk and read again: half for pages of rows, the rest for single
+        /// payloads and results, and to find pages in the cache on disk. Memory is taken as it fills.
         cache_memory_bytes: u64 = 100 * MIB, int(MIB, 256 * GIB);
-        /// Bytes of disk for single payloads and results that this memory had no room for; 0 for none.
+        /// Bytes of disk for what this memory had no room for: half for pages whose rows are read in no order, half for
+        /// single payloads and results. 0 for none.
         cache_disk_bytes: u64 = GIB, int(0, 16_384 * GIB);
         /// Milliseconds between two rounds in which this node checks its snapshots and its log, and compares the replicas
         /// of the groups that it leads; 0 for none. The first round begins within a minute of the start.

@@ -71,7 +71,7 @@ const KNOWN: &[(&str, &[Values])] = &[
 ];
 
 const SIGNALS: Values = ("signal", &["traces", "metrics", "logs"]);
-const PAYLOADS: &[Values] = &[("cache", &["payloads"]), ("tier", &["pages", "memory", "disk"])];
+const PAYLOADS: &[Values] = &[("cache", &["payloads"]), ("tier", &["pages", "blocks", "memory", "disk"])];
 const CHUNKS: &[Values] = &[("cache", &["chunks"]), ("tier", &["memory", "disk"])];
 const TEMPLATES: &[Values] = &[("cache", &["templates"]), ("tier", &["memory"])];
 const CALLERS: &[Values] = &[("cache", &["callers"]), ("tier", &["edge"])];

@@ -205,7 +205,7 @@ metrics! {
     /// Chunks of artifacts that the continuous backup left out, since no node could read them.
     BACKUP_CHUNKS_MISSED = "bravo_backup_chunks_missed_total", Counter, "chunks", [];
     /// What a tier of a cache had, by cache: `payloads` and results that the state does not hold in memory (as
-    /// decoded `pages`, as single values in `memory` and on `disk`), `chunks` of artifacts that this node is not to
+    /// decoded `pages`, in `blocks`, as single values in `memory` and on `disk`), `chunks` of artifacts that this node is not to
     /// keep, compiled `templates`, and what `callers` hold and ask about with `If-None-Match` (tier `edge`). A tier
     /// is asked for what the ones before it did not have.
     CACHE_HITS = "bravo_cache_hits_total", Counter, "values", ["cache", "tier"];

@@ -1,4 +1,5 @@
 mod additions;
+mod blocks;
 mod bundles;
 mod detached;
 mod files;

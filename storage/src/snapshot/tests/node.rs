@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::super::*;
+use crate::cache::PageBlocks;
 use crate::state::{
     Frozen, LocalPages, MemoryEngine, Moment, Page, PageCache, PageId, SpillTable, StateOptions, StateStore,
 };
@@ -33,10 +34,14 @@ pub(super) fn value(tag: u8, seed: u32) -> Value {
     bytes.into()
 }
 
-/// A cache that counts the pages which it did not have.
-pub(super) struct Counting(LocalPages, AtomicUsize);
+/// A cache that counts the pages which it did not have, and those which it was given.
+pub(super) struct Counting(LocalPages, AtomicUsize, AtomicUsize);
 
 impl Counting {
+    pub(super) fn decoded(&self) -> usize {
+        self.2.load(Ordering::Relaxed)
+    }
+
     pub(super) fn reads(&self) -> usize {
         self.1.load(Ordering::Relaxed)
     }
@@ -50,6 +55,7 @@ impl PageCache for Counting {
     }
 
     fn insert(&self, id: PageId, page: Arc<Page>) {
+        self.2.fetch_add(1, Ordering::Relaxed);
         self.0.insert(id, page);
     }
 
@@ -61,6 +67,7 @@ impl PageCache for Counting {
 /// A store with its snapshots, as a node has them.
 pub(super) struct Node {
     pub(super) dir: tempfile::TempDir,
+    pub(super) blocks: tempfile::NamedTempFile,
     pub(super) engine: Arc<MemoryEngine>,
     pub(super) cache: Arc<Counting>,
     pub(super) store: StateStore,
@@ -71,16 +78,24 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new(memory_bytes_max: u64) -> Self {
-        let cache = Arc::new(Counting(LocalPages::new(8), AtomicUsize::new(0)));
+        Self::with_blocks(memory_bytes_max, 0)
+    }
+
+    pub(super) fn with_blocks(memory_bytes_max: u64, disk_bytes: u64) -> Self {
+        let pages = LocalPages::new(if disk_bytes > 0 { 2 } else { 8 });
+        let cache = Arc::new(Counting(pages, AtomicUsize::new(0), AtomicUsize::new(0)));
+        let (dir, blocks) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+        let create = || PageBlocks::create(blocks.path(), 1 << 20, disk_bytes, Box::new(drop)).unwrap();
         let options = StateOptions {
             memory_bytes_max,
             spill_order: vec![SpillTable::last(LARGE), SpillTable::oldest(1)],
             cache: cache.clone(),
+            blocks: (disk_bytes > 0).then(|| Arc::new(create()) as _),
             ..StateOptions::default()
         };
         let engine = Arc::new(MemoryEngine::new());
         let store = StateStore::new(engine.clone(), options);
-        Self { dir: tempfile::tempdir().unwrap(), engine, cache, store, base: None, rules: rules::NEWEST, index: 0 }
+        Self { dir, blocks, engine, cache, store, base: None, rules: rules::NEWEST, index: 0 }
     }
 
     pub(super) fn put(&mut self, tag: u8, rows: impl Iterator<Item = u32>) {

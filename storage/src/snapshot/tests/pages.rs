@@ -49,7 +49,7 @@ fn change_or_read(node: &mut Node, plain: &mut BTreeMap<Key, Value>, rng: &mut S
 fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_map() {
     for seed in 0..std::env::var("BRAVO_STORE_SEEDS").map_or(12, |seeds| seeds.parse().unwrap()) {
         let (mut rng, mut plain) = (StdRng::seed_from_u64(seed), BTreeMap::new());
-        let mut node = Node::new(200_000 + seed % 8 * 150_000);
+        let mut node = Node::with_blocks(200_000 + seed % 8 * 150_000, seed % 5 * 500_000);
         node.rules = *[rules::OLDEST, rules::BUNDLES].get(seed as usize % 6).unwrap_or(&rules::NEWEST);
         // Where less is written, more is bundled.
         let busy = if seed % 3 == 2 { 25 } else { 70 };

@@ -77,7 +77,7 @@ impl Both {
 #[test]
 fn a_store_that_is_written_everywhere_and_its_snapshots_answer_like_a_plain_map() {
     for seed in 0..std::env::var("BRAVO_STORE_SEEDS").map_or(6, |seeds| seeds.parse().unwrap()) {
-        let node = Node::new([150_000, 1_000_000, 2_000_000, 3_000_000][seed as usize % 4]);
+        let node = Node::with_blocks([150_000, 1_000_000, 2_000_000, 3_000_000][seed as usize % 4], seed % 5 * 200_000);
         let mut both = Both {
             node,
             plain: BTreeMap::new(),

@@ -59,15 +59,15 @@ fn no_piece_is_revised_until_all_nodes_can_read_that() {
 fn the_first_row_of_a_piece_goes_and_comes_back_across_starts() {
     let (mut node, file) = filled(100_000, rules::NEWEST, 20_000);
     let first = file.pieces[5].first;
-    for now in [None, Some("back"), Some(""), None, Some("")].map(|now| now.map(Value::from)) {
-        match &now {
+    for row in [None, Some("back"), Some(""), None, Some("")].map(|row| row.map(Value::from)) {
+        match &row {
             Some(value) => node.store.put(first, value.clone()),
             None => node.store.delete(&first),
         }
         assert_eq!(revised_of(&node.snapshot()), 1);
         node.restart();
-        assert_eq!(node.store.get(&first), now);
-        assert_eq!(all(&node.store).len(), 19_999 + usize::from(now.is_some()));
+        assert_eq!(node.store.get(&first), row);
+        assert_eq!(all(&node.store).len(), 19_999 + usize::from(row.is_some()));
         node.settle();
     }
 }

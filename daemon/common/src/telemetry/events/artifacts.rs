@@ -11,7 +11,7 @@ use crate::telemetry::metric;
 pub struct CacheAsked {
     /// The cache.
     pub cache: &'static str,
-    /// `pages`, `memory`, `disk` or `edge`.
+    /// `pages`, `blocks`, `memory`, `disk` or `edge`.
     pub tier: &'static str,
     /// Whether it had the value.
     pub hit: bool,

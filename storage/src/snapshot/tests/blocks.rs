@@ -1,0 +1,96 @@
+//! Stores whose rows are read in no order, with blocks behind a cache of few pages.
+
+use std::fs;
+
+use bravo_model::{Read, Txn};
+
+use super::node::*;
+use crate::state::Place;
+
+/// Some fifty pieces.
+const ROWS: u32 = 6_000;
+const AMPLE: u64 = 32 << 20;
+
+fn with_backlog(disk_bytes: u64) -> Node {
+    let mut node = Node::with_blocks(200_000, disk_bytes);
+    node.put(LARGE, 0..ROWS);
+    node.snapshot();
+    node.restart();
+    node
+}
+
+/// Answers how many pages were decoded for that.
+fn read_anywhere(node: &Node) -> usize {
+    let before = node.cache.decoded();
+    for n in (0..1_000).map(|n| n * 2_657 % ROWS) {
+        assert_eq!(node.store.get(&key(LARGE, n)), Some(value(LARGE, n)));
+    }
+    node.store.health().unwrap();
+    node.cache.decoded() - before
+}
+
+#[test]
+fn pieces_and_pages_of_the_engine_that_are_read_in_no_order_are_decoded_twice() {
+    assert!(read_anywhere(&with_backlog(0)) > 500);
+    let mut spilled = Node::with_blocks(200_000, AMPLE);
+    spilled.put(LARGE, 0..ROWS);
+    spilled.settle();
+    for mut node in [with_backlog(AMPLE), spilled] {
+        let decoded = read_anywhere(&node);
+        assert!(decoded <= 2 * node.store.spilled_pages(), "{decoded}");
+        for n in (1_000..5_000).step_by(97) {
+            let Place::Engine(row) = node.store.place(&key(LARGE, n)) else { panic!("row {n} is not on disk") };
+            assert_eq!(row.decoded(), Some(value(LARGE, n)));
+            node.store.delete(&key(LARGE, n));
+            let next = node.store.first(&key(LARGE, n), &key(LARGE, ROWS));
+            assert_eq!(next, Some((key(LARGE, n + 1), value(LARGE, n + 1))));
+        }
+        assert_eq!(node.cache.decoded(), decoded);
+    }
+}
+
+#[test]
+fn a_backlog_that_is_worked_off_in_order_writes_no_blocks() {
+    let mut node = with_backlog(AMPLE);
+    while let Some((key, _)) = node.store.first(&key(LARGE, 0), &key(LARGE, ROWS)) {
+        node.store.get(&key).unwrap();
+        node.store.delete(&key);
+        node.settle();
+    }
+    assert_eq!(fs::read(node.blocks.path()).unwrap().len(), 0);
+}
+
+#[test]
+fn blocks_that_are_damaged_moved_or_gone_are_made_anew() {
+    /// Two rows with their lengths, and the checksum.
+    const BLOCK_BYTES: usize = 2_012;
+    let harms: [fn(&mut Vec<u8>); 4] = [
+        |bytes| bytes.iter_mut().step_by(700).for_each(|byte| *byte ^= 1),
+        |bytes| bytes.rotate_left(BLOCK_BYTES),
+        |bytes| bytes.fill(0),
+        Vec::clear,
+    ];
+    for harm in harms {
+        let node = with_backlog(AMPLE);
+        read_anywhere(&node);
+        let mut bytes = fs::read(node.blocks.path()).unwrap();
+        harm(&mut bytes);
+        fs::write(node.blocks.path(), bytes).unwrap();
+        assert!(read_anywhere(&node) > 0);
+        assert_eq!(read_anywhere(&node), 0);
+    }
+}
+
+#[test]
+fn a_file_with_room_for_few_of_the_pages_is_seldom_written() {
+    const SMALL: u64 = 400_000;
+    let node = with_backlog(SMALL);
+    read_anywhere(&node);
+    let (mut writes, mut before) = (0, fs::read(node.blocks.path()).unwrap());
+    for n in (0..320).map(|n| n * 2_657 % ROWS) {
+        assert_eq!(node.store.get(&key(LARGE, n)), Some(value(LARGE, n)));
+        let now = fs::read(node.blocks.path()).unwrap();
+        (writes, before) = (writes + usize::from(now != before), now);
+    }
+    assert!((1..=12).contains(&writes) && before.len() as u64 <= SMALL, "{writes} writes");
+}
