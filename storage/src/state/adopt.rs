@@ -113,7 +113,7 @@ impl StateStore {
     }
 
     /// Rows that are being changed or removed are read faster from memory or the engine, so they stay there while they can.
-    fn must_give_up_busy_rows(&self) -> bool {
+    pub(super) fn must_give_up_busy_rows(&self) -> bool {
         !self.has_room_for_keys() || self.bytes() > self.crowded()
     }
 

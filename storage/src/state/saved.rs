@@ -14,10 +14,13 @@ use super::changes::Moment;
 use super::engine::EngineError;
 use super::filter::Filter;
 use super::frozen::Frozen;
-use super::layer::{Layer, ROW_OVERHEAD, TABLES};
+use super::layer::{Layer, ROW_OVERHEAD, TABLES, weight_of};
 use super::page::Page;
 use super::page_index::PageMeta;
 use super::store::StateStore;
+
+/// Less memory than this is not worth reading a piece for.
+const FREED_BYTES_MIN: u64 = 4 << 10;
 
 /// A snapshot, as a store sees it: all rows in pieces, in key order. A bundle counts as one piece.
 pub trait Saved: Send + Sync {
@@ -209,13 +212,23 @@ impl StateStore {
             if gains && self.takes_additions() {
                 gaining[table] += piece.rows() as u64 * ROW_OVERHEAD;
             }
-            if !self.pages.at(&first).is_some_and(|page| page.is_untouched(piece.hash())) {
+            let is_page = self.pages.at(&first).is_some_and(|page| page.is_untouched(piece.hash()));
+            if !(is_page || (latest.altered > newest.earlier && self.is_worked_on_disk(&first, &end))) {
                 open.push((gains.then_some(table), latest.any, number));
             }
         }
         let is_large = |table: usize| gaining[table] > self.options.memory_bytes_max / 2;
         open.sort_unstable_by_key(|(gains, moment, number)| (!gains.is_some_and(is_large), *moment, *number));
         open.into_iter().rev().map(|(.., number)| number).collect()
+    }
+
+    /// Whether a range that lately lost rows had better keep its pages. Its piece would free little but their keys, and the next
+    /// write would read it for those.
+    fn is_worked_on_disk(&self, first: &Key, end: &Key) -> bool {
+        let mut weights = self.active.range(first, Some(end)).flat_map(|(_, slot)| slot).map(|value| weight_of(value));
+        !self.must_give_up_busy_rows()
+            && self.pages.overlapping(first, Some(end)).any(|page| page.keys().is_some())
+            && weights.try_fold(FREED_BYTES_MIN, u64::checked_sub).is_some()
     }
 
     /// Whether pages are left whose files are to go.

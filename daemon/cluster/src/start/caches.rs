@@ -17,14 +17,14 @@ pub(super) struct Caches {
 
 impl Caches {
     pub(super) async fn open(config: &Config, dir: &Path) -> anyhow::Result<Self> {
-        let (memory, disk) = (config.storage.cache_memory_bytes as usize, config.storage.cache_disk_bytes / 2);
+        let (memory, disk) = (config.storage.cache_memory_bytes as usize, config.storage.cache_disk_bytes);
         let asked = CacheAsked::counter(DecodedPages::CACHE, DecodedPages::TIER);
         let pages = Arc::new(DecodedPages::counted_by(memory / 2, asked));
-        let blocks = (disk > 0).then(|| blocks(&dir.join("blocks"), memory / 8, disk)).flatten();
+        let blocks = (disk > 0).then(|| blocks(&dir.join("blocks"), memory / 4, disk / 4 * 3)).flatten();
         let values = CacheOptions {
             name: DecodedPages::CACHE,
-            memory_bytes: if blocks.is_some() { memory / 8 * 3 } else { memory / 2 },
-            disk_bytes: disk as usize,
+            memory_bytes: if blocks.is_some() { memory / 4 } else { memory / 2 },
+            disk_bytes: disk as usize / 4,
             asked: cache_asked,
             ..CacheOptions::default()
         };

@@ -52,8 +52,8 @@ section! {
         /// Bytes of memory for what was moved to disk and read again: half for pages of rows, the rest for single
         /// payloads and results, and to find pages in the cache on disk. Memory is taken as it fills.
         cache_memory_bytes: u64 = 100 * MIB, int(MIB, 256 * GIB);
-        /// Bytes of disk for what this memory had no room for: half for pages whose rows are read in no order, half for
-        /// single payloads and results. 0 for none.
+        /// Bytes of disk for what this memory had no room for: three quarters for pages whose rows are read in no order,
+        /// the rest for single payloads and results. 0 for none.
         cache_disk_bytes: u64 = GIB, int(0, 16_384 * GIB);
         /// Milliseconds between two rounds in which this node checks its snapshots and its log, and compares the replicas
         /// of the groups that it leads; 0 for none. The first round begins within a minute of the start.

@@ -94,3 +94,28 @@ fn a_file_with_room_for_few_of_the_pages_is_seldom_written() {
     }
     assert!((1..=12).contains(&writes) && before.len() as u64 <= SMALL, "{writes} writes");
 }
+
+#[test]
+fn pages_that_keep_losing_rows_are_not_given_up_for_newer_pieces_until_they_rest() {
+    let mut node = Node::with_blocks(200_000, AMPLE);
+    node.put(1, 0..40_000);
+    node.snapshot();
+    node.restart();
+    node.settle();
+    // Tables of one row stay in memory, and keep it short.
+    (10..30).for_each(|tag| node.store.put(key(tag, 0), vec![0; 40_000].into()));
+    let take = |node: &mut Node, turn: u32| {
+        let before = node.cache.decoded();
+        (10_000 + turn..30_000).step_by(500).for_each(|n| node.store.delete(&key(1, n)));
+        node.store.limit_memory(node.store.bytes());
+        node.snapshot();
+        node.settle();
+        node.cache.decoded() - before
+    };
+    node.store.limit_memory(2 << 20);
+    assert!(take(&mut node, 0) > 0);
+    assert_eq!([1, 2, 3].map(|turn| take(&mut node, turn)), [0; 3]);
+    node.snapshot();
+    node.settle();
+    assert!(take(&mut node, 4) > 0, "their keys stayed in memory");
+}
