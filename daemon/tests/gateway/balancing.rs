@@ -194,7 +194,7 @@ async fn a_project_that_offers_a_hundred_times_the_others_gets_its_share_and_no_
     let [first, second, _] = nodes()[..] else { panic!() };
     let projects: Vec<String> = (0..8).map(|n| format!("tenant-{n}")).collect();
     // In one partition, whose order is exact: what is in several is shared out in each.
-    let queue = json!({"max_ready": 1_000_000}).to_string();
+    let queue = json!({"max_ready": 1_000_000, "lease_ms": 600_000}).to_string();
     call_at(first, Method::PUT, "/api/v1/queues/shared", &[], queue).await.ok();
     for (n, project) in projects.iter().enumerate() {
         for _ in 0..if n == 0 { 4 } else { 1 } {
@@ -204,10 +204,10 @@ async fn a_project_that_offers_a_hundred_times_the_others_gets_its_share_and_no_
         }
     }
     let mut served: BTreeMap<String, f64> = BTreeMap::new();
+    // Shares are of time. No lease ends, so that each costs the same however long the machine pauses.
     for _ in 0..24 {
         for job in lease(second, "shared", json!({"worker_id": "w", "max": 10, "wait_ms": 5_000})).await {
             *served.entry(job["project_id"].as_str().unwrap().to_owned()).or_default() += 1.0;
-            end(second, "ack", &job).await;
         }
     }
     let shares: Vec<f64> = projects.iter().map(|project| served.get(project).copied().unwrap_or(0.0)).collect();
