@@ -71,6 +71,15 @@ def work_off(cluster: Cluster) -> str:
     return f"worked off at {rate:.0f} jobs/s, {cost:.1f} CPU-s per 100,000, with {cluster.memory_mib()} MiB"
 
 
+def counts(cluster: Cluster) -> dict[str, int]:
+    queue = json.loads(cluster.bravo("queue", "get", QUEUE, "--output", "json"))
+    return {state: int(queue[state]) for state in ("ready", "scheduled", "blocked", "leased", "succeeded_total")}
+
+
+def restart(cluster: Cluster) -> str:
+    return f"ready {cluster.restart_s(1):.1f} s after a kill, with {cluster.memory_mib()} MiB: {counts(cluster)}"
+
+
 def measure(cluster: Cluster, name: str, jobs: int, seconds: int) -> None:
     part = jobs // PARTS
     for end in range(part, jobs + 1, part):
@@ -79,19 +88,21 @@ def measure(cluster: Cluster, name: str, jobs: int, seconds: int) -> None:
             add(cluster, KINDS[name], range(first, min(first + BATCH, end)))
         cost = f"{(cluster.cpu_seconds() - before) / part * 1e5:.2f} CPU-s per 100,000"
         print(f"{name}, {end} jobs: {cost}, memory {cluster.memory_mib()} MiB", flush=True)
-    print(f"{name}: ready {cluster.restart_s(1):.1f} s after a kill, with {cluster.memory_mib()} MiB")
-    queue = json.loads(cluster.bravo("queue", "get", QUEUE, "--output", "json"))
-    print({state: queue[state] for state in ("ready", "scheduled", "blocked", "leased", "succeeded_total")})
-    if queue["ready"]:
-        for _ in range(0, seconds, TURN_S):
-            print(f"{name}: {work_off(cluster)}", flush=True)
+    print(f"{name}: {restart(cluster)}", flush=True)
+    worked = 0
+    # Each turn also adds a few jobs.
+    while worked < seconds and counts(cluster)["ready"] >= BATCH:
+        print(f"{name}: {work_off(cluster)}", flush=True)
+        worked += TURN_S
+    if worked:
+        print(f"{name}: {restart(cluster)}", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("programs", type=Path)
     parser.add_argument("--jobs", type=int, default=10_000_000)
-    parser.add_argument("--seconds", type=int, default=TURN_S, help="how long workers then take jobs")
+    parser.add_argument("--seconds", type=int, default=TURN_S, help="how long workers then take jobs, at most")
     parser.add_argument("--only", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--port", type=int, default=17700)
     args = parser.parse_args()

@@ -142,7 +142,7 @@ impl StateStore {
     /// Takes the last rows of a sparse page back into memory; they are spilled again with new
     /// neighbours if they stay cold.
     fn restore_sparse(&mut self) -> usize {
-        let Some(first) = self.sparse.pop_front() else { return 0 };
+        let Some(first) = self.sparse.pop_first() else { return 0 };
         if !self.pages.at(&first).is_some_and(PageMeta::is_sparse) {
             return 0;
         }

@@ -326,6 +326,7 @@ impl StateStore {
         let pages = Arc::make_mut(&mut self.pages);
         for first in &plan.replaced {
             if let Some(old) = pages.remove(first) {
+                self.sparse.remove(first);
                 self.reader.forget(old.id);
             }
         }

@@ -1,7 +1,7 @@
 //! The store that `apply` works on.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bravo_model::{Key, Read, Txn, Value};
@@ -42,7 +42,7 @@ pub struct StateStore {
     /// Pages without live rows, still to be deleted from the engine.
     pub(super) dead: Vec<PageId>,
     /// First keys of pages with few live rows, to be taken back into memory.
-    pub(super) sparse: VecDeque<Key>,
+    pub(super) sparse: BTreeSet<Key>,
     /// Indexes of earlier contents that a [`Frozen`] still reads.
     pub(super) retired: Vec<Arc<PageIndex>>,
     pub(super) sweep: Sweep,
@@ -75,7 +75,7 @@ impl StateStore {
             gaps: Gaps::default(),
             pages: Arc::default(),
             dead: Vec::new(),
-            sparse: VecDeque::new(),
+            sparse: BTreeSet::new(),
             retired: Vec::new(),
             sweep: Sweep::default(),
             applied: 0,
@@ -186,11 +186,7 @@ impl StateStore {
         match Arc::make_mut(&mut self.pages).kill(&first, position) {
             Killed::Absent | Killed::Row => {}
             Killed::Busy => self.move_to_engine(&first).unwrap_or_else(|error| self.reader.poison(error)),
-            Killed::Sparse(first) => {
-                if self.sparse.back() != Some(&first) {
-                    self.sparse.push_back(first);
-                }
-            }
+            Killed::Sparse(first) => drop(self.sparse.insert(first)),
             Killed::Page(first) => drop(self.forget_page(&first)),
         }
     }
@@ -222,6 +218,7 @@ impl StateStore {
     /// The page that begins with `first` is not needed any more.
     pub(super) fn forget_page(&mut self, first: &Key) -> Option<PageMeta> {
         let page = Arc::make_mut(&mut self.pages).remove(first)?;
+        self.sparse.remove(first);
         self.reader.forget(page.id);
         self.dead.extend(page.piece().is_none().then_some(page.id));
         Some(page)

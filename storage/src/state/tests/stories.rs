@@ -96,6 +96,18 @@ fn a_log_that_is_replayed_does_not_fill_memory_though_nobody_maintains_the_store
 }
 
 #[test]
+fn a_page_that_loses_its_rows_in_no_order_waits_once_to_be_taken_back() {
+    let mut store = filled(Arc::new(MemoryEngine::new()), 3_000);
+    let mut most = 0;
+    for n in 0..3_000 {
+        store.delete(&key(n * 1_853 % 3_000));
+        assert!(store.sparse.len() <= store.spilled_pages(), "{} wait after {n} rows", store.sparse.len());
+        most = most.max(store.sparse.len());
+    }
+    assert!(most > 10, "{most}");
+}
+
+#[test]
 fn groups_share_one_sled_and_never_see_each_other() {
     let dir = tempfile::tempdir().unwrap();
     let engines = Engines::open(dir.path()).unwrap();
