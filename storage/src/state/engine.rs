@@ -27,7 +27,7 @@ pub trait Engine: Send + Sync {
     /// Visits `from <= key < to` in key order until `visit` answers false.
     fn range(&self, from: &Key, to: &Key, visit: &mut dyn FnMut(Key, Value) -> bool) -> Result<(), EngineError>;
 
-    /// Applies all puts and deletes, or none of them, together with the applied index they belong to.
+    /// Applies puts and deletes in order, and notes the applied index they belong to. After an error the engine is of no use.
     fn batch(&self, puts_and_deletes: &[(Key, Option<Value>)], applied: u64) -> Result<(), EngineError>;
 
     /// Removes everything.
