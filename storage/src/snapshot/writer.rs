@@ -151,7 +151,8 @@ impl<'a> Pass<'a> {
                 self.draft.add_to(piece, &rows, None)?;
             } else if let Some(Revision { rows, row_count }) = self.revision_of(piece, &start, end)? {
                 self.write_until(Some(&start))?;
-                let rows: Vec<_> = rows.iter().map(|(key, value)| (key.as_slice(), value.as_deref())).collect();
+                let rows: Vec<_> =
+                    rows.iter().map(|(key, value)| (key.as_slice(), value.as_ref().map(|value| &value[..]))).collect();
                 self.draft.add_to(piece, &rows, Some(row_count))?;
             } else {
                 self.unwritten.get_or_insert(start);
@@ -168,12 +169,19 @@ impl<'a> Pass<'a> {
     }
 
     /// What was written to in the range of a piece, if that is known and makes an addition.
-    fn revision_of(&mut self, piece: &Piece, from: &Key, to: Option<&Key>) -> Result<Option<Revision>, SnapshotError> {
+    fn revision_of(
+        &mut self,
+        piece: &Piece,
+        from: &Key,
+        to: Option<&Key>,
+    ) -> Result<Option<Revision<'a>>, SnapshotError> {
         let room = piece.room_to_revise();
         let to = to.filter(|to| room > 0 && *from == piece.first && to.tag() == from.tag());
         let Some((revised, to)) = self.revised.as_mut().zip(to) else { return Ok(None) };
-        let is_short = |value: &Option<Value>| value.as_ref().is_none_or(|value| value.len() <= VALUE_BYTES_MAX);
-        Ok(revised.within(from, to, room)?.filter(|revision| revision.rows.iter().all(|(_, value)| is_short(value))))
+        let is_short = |value: Option<&Value>| value.is_none_or(|value| value.len() <= VALUE_BYTES_MAX);
+        Ok(revised
+            .within(from, to, room)?
+            .filter(|revision| revision.rows.iter().all(|(_, value)| is_short(value.as_deref()))))
     }
 
     fn write_until(&mut self, to: Option<&Key>) -> Result<(), SnapshotError> {

@@ -1,5 +1,6 @@
 //! A view of one moment.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -192,11 +193,15 @@ impl Frozen {
 
 impl Read for Frozen {
     fn get(&self, key: &Key) -> Option<Value> {
+        self.peek(key).map(Cow::into_owned)
+    }
+
+    fn peek(&self, key: &Key) -> Option<Cow<'_, Value>> {
         let view = &*self.view;
         if let Some(slot) = view.layers.iter().find_map(|layer| layer.get(key)) {
-            return slot.clone();
+            return slot.as_ref().map(Cow::Borrowed);
         }
-        view.reader.get(view.pages.covering(key)?, key)
+        view.reader.get(view.pages.covering(key)?, key).map(Cow::Owned)
     }
 
     fn scan(&self, from: &Key, to: &Key, visit: &mut dyn FnMut(&Key, &Value) -> bool) {

@@ -1,5 +1,7 @@
 //! How ranges of a view differ from an earlier one, wherever their rows are.
 
+use std::borrow::Cow;
+
 use bravo_model::{Key, Read, Value};
 
 use super::changes::Moment;
@@ -7,9 +9,9 @@ use super::engine::EngineError;
 use super::frozen::Frozen;
 
 /// What was written to in a range.
-pub(crate) struct Revision {
-    /// In key order. A row without a value is gone, or never was.
-    pub(crate) rows: Vec<(Key, Option<Value>)>,
+pub(crate) struct Revision<'a> {
+    /// In key order. A row without a value is gone, or never was. A clone would leave a counter on the heap for each row.
+    pub(crate) rows: Vec<(Key, Option<Cow<'a, Value>>)>,
     /// How many rows the whole range has now.
     pub(crate) row_count: u64,
 }
@@ -29,7 +31,12 @@ impl<'a> Revised<'a> {
     }
 
     /// Of a range within one table. None if more than `rows_max` were written to, or if it is not known which.
-    pub(crate) fn within(&mut self, from: &Key, to: &Key, rows_max: usize) -> Result<Option<Revision>, EngineError> {
+    pub(crate) fn within(
+        &mut self,
+        from: &Key,
+        to: &Key,
+        rows_max: usize,
+    ) -> Result<Option<Revision<'a>>, EngineError> {
         let changes = self.view.changes();
         if changes.latest(from, Some(to)).unlisted > self.since {
             return Ok(None);
@@ -42,7 +49,7 @@ impl<'a> Revised<'a> {
         if end - begin > rows_max {
             return Ok(None);
         }
-        let rows = keys[begin..end].iter().map(|key| Key::new(key)).map(|key| (key, self.view.get(&key))).collect();
+        let rows = keys[begin..end].iter().map(|key| Key::new(key)).map(|key| (key, self.view.peek(&key))).collect();
         let row_count = self.view.count(from, to)? as u64;
         // A row that cannot be read seems to be gone.
         self.view.health()?;
