@@ -58,7 +58,11 @@ class Cluster:
             self.start(id)
         for url in self.urls.values():
             read(f"{url}/ready")
-        self.bravo("queue", "put", QUEUE, "--max-ready", 1_000_000_000)
+        self.put_queue(QUEUE)
+
+    def put_queue(self, name: str) -> None:
+        """One that takes any backlog. Having a limit, it lives in one partition."""
+        self.bravo("queue", "put", name, "--max-ready", 1_000_000_000)
 
     def start(self, id: int) -> None:
         line = [str(self.programs / "bravod"), "--config", f"node-{id}.toml"]
@@ -89,9 +93,9 @@ class Cluster:
         pids = ",".join(str(node.pid) for node in self.nodes.values())
         return dict(json.loads(self.bravo("bench", "--output", "json", "--batch", 64, "--daemon-pids", pids, *options)))
 
-    def work_off(self, seconds: int = 10) -> float:
+    def work_off(self, seconds: int = 10, queue: str = QUEUE) -> float:
         """Jobs a second that workers take from the backlog."""
-        report = self.bench("--mode", "mixed", "--queue", QUEUE, "--rate", 64, "--seconds", seconds)
+        report = self.bench("--mode", "mixed", "--queue", queue, "--rate", 64, "--seconds", seconds)
         return float(report["finished_per_second"])
 
     def cpu_seconds(self) -> float:

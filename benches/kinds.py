@@ -1,12 +1,14 @@
 """Whether memory and cost stay level while a node fills with jobs of each kind. Needs Linux.
 
-python3 benches/kinds.py FOLDER_OF_PROGRAMS [--jobs N] [--seconds N] [--only KIND...] [--port N]
+python3 benches/kinds.py FOLDER_OF_PROGRAMS [--jobs N] [--seconds N] [--queues N] [--only KIND...] [--port N]
 """
 
 import argparse
+import itertools
 import json
 import urllib.request
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +19,7 @@ from cluster import QUEUE, Cluster
 Json = dict[str, Any]
 BATCH = 500
 PARTS = 5
+PARTITIONS = 8
 TURN_S = 30
 DAY_MS = 86_400_000
 PROJECTS = 50_000
@@ -53,49 +56,65 @@ def post(cluster: Cluster, path: str, body: Json) -> Json:
         return dict(json.load(answer))
 
 
-def add(cluster: Cluster, kind: Kind, numbers: range) -> None:
-    post(cluster, "jobs", {"jobs": [{"queue": QUEUE, "payload": f"{n:0254}", **kind.fields(n)} for n in numbers]})
+def queues_apart(cluster: Cluster, count: int) -> list[str]:
+    """So many queues, each in a partition of its own. A job's id tells which that is."""
+    homes: dict[str, str] = {}
+    names = itertools.chain([QUEUE], (f"{QUEUE}-{number}" for number in itertools.count(1)))
+    while len(homes) < count:
+        queue = next(names)
+        cluster.put_queue(queue)
+        (job,) = post(cluster, "jobs", {"jobs": [{"queue": queue}]})["jobs"]
+        cluster.bravo("job", "cancel", job["id"])
+        homes.setdefault(job["id"].split("-")[0], queue)
+    return list(homes.values())
+
+
+def add(cluster: Cluster, queue: str, kind: Kind, numbers: range) -> None:
+    post(cluster, "jobs", {"jobs": [{"queue": queue, "payload": f"{n:0254}", **kind.fields(n)} for n in numbers]})
     left = len(numbers)
     while kind.verdict and left:
         call, fields = kind.verdict
-        jobs = post(cluster, f"queues/{QUEUE}/lease", {"worker_id": "w", "max": left, "wait_ms": 30_000})["jobs"]
+        jobs = post(cluster, f"queues/{queue}/lease", {"worker_id": "w", "max": left, "wait_ms": 30_000})["jobs"]
         items = [{"id": job["id"], "lease_token": job["lease_token"], **fields} for job in jobs]
         post(cluster, f"jobs/{call}", {f"{call}s": items})
         left -= len(jobs)
 
 
-def work_off(cluster: Cluster) -> str:
+def work_off(cluster: Cluster, queues: list[str]) -> str:
     before = cluster.cpu_seconds()
-    rate = cluster.work_off(TURN_S)
+    with ThreadPoolExecutor(len(queues)) as threads:
+        rate = sum(threads.map(lambda queue: cluster.work_off(TURN_S, queue), queues))
     cost = (cluster.cpu_seconds() - before) / max(rate * TURN_S, 1) * 1e5
     return f"worked off at {rate:.0f} jobs/s, {cost:.1f} CPU-s per 100,000, with {cluster.memory_mib()} MiB"
 
 
-def counts(cluster: Cluster) -> dict[str, int]:
-    queue = json.loads(cluster.bravo("queue", "get", QUEUE, "--output", "json"))
-    return {state: int(queue[state]) for state in ("ready", "scheduled", "blocked", "leased", "succeeded_total")}
+def counts(cluster: Cluster, queues: list[str]) -> dict[str, int]:
+    each = [json.loads(cluster.bravo("queue", "get", queue, "--output", "json")) for queue in queues]
+    states = ("ready", "scheduled", "blocked", "leased", "succeeded_total")
+    return {state: sum(queue[state] for queue in each) for state in states}
 
 
-def restart(cluster: Cluster) -> str:
-    return f"ready {cluster.restart_s(1):.1f} s after a kill, with {cluster.memory_mib()} MiB: {counts(cluster)}"
+def restart(cluster: Cluster, queues: list[str]) -> str:
+    seconds = cluster.restart_s(1)
+    return f"ready {seconds:.1f} s after a kill, with {cluster.memory_mib()} MiB: {counts(cluster, queues)}"
 
 
-def measure(cluster: Cluster, name: str, jobs: int, seconds: int) -> None:
-    part = jobs // PARTS
+def measure(cluster: Cluster, queues: list[str], name: str, jobs: int, seconds: int) -> None:
+    part, turns = jobs // PARTS, itertools.cycle(queues)
     for end in range(part, jobs + 1, part):
         before = cluster.cpu_seconds()
         for first in range(end - part, end, BATCH):
-            add(cluster, KINDS[name], range(first, min(first + BATCH, end)))
+            add(cluster, next(turns), KINDS[name], range(first, min(first + BATCH, end)))
         cost = f"{(cluster.cpu_seconds() - before) / part * 1e5:.2f} CPU-s per 100,000"
         print(f"{name}, {end} jobs: {cost}, memory {cluster.memory_mib()} MiB", flush=True)
-    print(f"{name}: {restart(cluster)}", flush=True)
+    print(f"{name}: {restart(cluster, queues)}", flush=True)
     worked = 0
     # Each turn also adds a few jobs.
-    while worked < seconds and counts(cluster)["ready"] >= BATCH:
-        print(f"{name}: {work_off(cluster)}", flush=True)
+    while worked < seconds and counts(cluster, queues)["ready"] >= BATCH * len(queues):
+        print(f"{name}: {work_off(cluster, queues)}", flush=True)
         worked += TURN_S
     if worked:
-        print(f"{name}: {restart(cluster)}", flush=True)
+        print(f"{name}: {restart(cluster, queues)}", flush=True)
 
 
 def main() -> None:
@@ -103,12 +122,14 @@ def main() -> None:
     parser.add_argument("programs", type=Path)
     parser.add_argument("--jobs", type=int, default=10_000_000)
     parser.add_argument("--seconds", type=int, default=TURN_S, help="how long workers then take jobs, at most")
+    parser.add_argument("--queues", type=int, default=1, choices=range(1, PARTITIONS + 1), help="one to a partition")
     parser.add_argument("--only", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--port", type=int, default=17700)
     args = parser.parse_args()
     for name in args.only:
         with ExitStack() as stack:
-            measure(Cluster(args.programs.resolve(), args.port, 1, stack), name, args.jobs, args.seconds)
+            cluster = Cluster(args.programs.resolve(), args.port, 1, stack)
+            measure(cluster, queues_apart(cluster, args.queues), name, args.jobs, args.seconds)
 
 
 if __name__ == "__main__":

@@ -71,7 +71,7 @@ def beyond_memory(args: argparse.Namespace) -> None:
 def scattered_keys(args: argparse.Namespace) -> None:
     with nodes(args, BRAVO_STORAGE__MEMORY_BYTES_MAX=str(32 << 20)) as cluster:
         for first in range(0, args.seconds * 100_000, BATCH):
-            add(cluster, KINDS["unique"], range(first, first + BATCH))
+            add(cluster, QUEUE, KINDS["unique"], range(first, first + BATCH))
         load(cluster, args.seconds, WORK_OFF)
 
 
