@@ -5,6 +5,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use bravo_cluster::protocol::version;
 use bravo_common::config::{Config, environment};
@@ -17,6 +18,10 @@ use clap::{Parser, Subcommand};
 /// Memory goes back and forth between threads here, and glibc's allocator takes locks and system calls for it.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// How long a thread without work is kept. With each read of the disk the runtime's tasks move on to the next such thread, so
+/// under tokio's ten seconds none would ever end. Each holds half-empty pages of the allocator, some 5 MiB with a backlog.
+const SPARE_THREAD_KEPT: Duration = Duration::from_millis(10);
 
 /// What this version reads, and how it talks to other nodes.
 static VERSION: LazyLock<String> = LazyLock::new(|| {
@@ -113,7 +118,8 @@ fn block_on(threads: u32, work: impl Future<Output = anyhow::Result<()>>) -> any
         given => given,
     };
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.worker_threads(threads).enable_all().thread_name("bravod").build()?.block_on(work)
+    builder.worker_threads(threads).thread_keep_alive(SPARE_THREAD_KEPT);
+    builder.enable_all().thread_name("bravod").build()?.block_on(work)
 }
 
 fn finish(result: anyhow::Result<()>) -> ExitCode {
