@@ -15,8 +15,11 @@ const MAINTENANCE_EVERY: Duration = Duration::from_millis(100);
 const MAINTENANCE_EVERY_IDLE: Duration = Duration::from_millis(500);
 /// Steps of maintenance in one round.
 const MAINTENANCE_STEPS: usize = 16;
-/// A snapshot is due when what was applied since the last one took longer than this: a restart takes it again.
-const REPLAY_TIME_MAX: Duration = Duration::from_secs(5);
+/// A snapshot is due when a restart would take longer than this for the logs of all groups, judged by what they took the first
+/// time. Its caches are empty, so it may take twice as long.
+const REPLAY_TIME_MAX: Duration = Duration::from_secs(3);
+/// Groups that recover at a time, each on a thread of its own. More would push each other's pages out of the cache.
+pub(crate) const RECOVERING_MAX: u32 = 2;
 /// One entry counts as load for at most so long. A node that stood still in the middle of one was not busy.
 const ENTRY_LOAD_MAX: Duration = Duration::from_millis(50);
 
@@ -31,6 +34,8 @@ pub(super) struct Usage {
     log_bytes: AtomicU64,
     /// Nanoseconds that those entries took.
     log_ns: AtomicU64,
+    /// That time in milliseconds, summed over the rounds of maintenance since.
+    burden: AtomicU64,
 }
 
 impl Usage {
@@ -46,6 +51,7 @@ impl Usage {
     pub(super) fn snapshot_begins(&self) {
         self.log_bytes.store(0, Ordering::Relaxed);
         self.log_ns.store(0, Ordering::Relaxed);
+        self.burden.store(0, Ordering::Relaxed);
     }
 
     /// That snapshot was not written, so one is due whether or not more is applied.
@@ -56,6 +62,12 @@ impl Usage {
     /// What was applied since the last snapshot was begun, and is to be applied once more after a restart.
     fn replay(&self) -> (u64, Duration) {
         (self.log_bytes.load(Ordering::Relaxed), Duration::from_nanos(self.log_ns.load(Ordering::Relaxed)))
+    }
+
+    /// One more round has passed; answers the burden.
+    fn age(&self) -> u64 {
+        let ms = self.replay().1.as_millis() as u64;
+        self.burden.fetch_add(ms, Ordering::Relaxed).saturating_add(ms)
     }
 
     fn busy(&self) -> Duration {
@@ -76,8 +88,9 @@ impl Replica {
 }
 
 impl Group {
-    /// Keeps the state in memory within `memory_bytes_max`, and the log short. False once the group has ended.
-    async fn maintain(&self, memory_bytes_max: u64) -> bool {
+    /// Keeps the state in memory within `memory_bytes_max`, and the log short, as if it took `charge` longer to apply.
+    /// False once the group has ended.
+    async fn maintain(&self, memory_bytes_max: u64, charge: Duration) -> bool {
         if self.metrics().running_state.is_err() {
             return false;
         }
@@ -100,11 +113,12 @@ impl Group {
         if self.replica.is_leader() {
             self.replica.clock.pull();
         }
-        !self.needs_snapshot() || self.raft.trigger().snapshot().await.is_ok()
+        !self.needs_snapshot(charge) || self.raft.trigger().snapshot().await.is_ok()
     }
 
-    fn needs_snapshot(&self) -> bool {
+    fn needs_snapshot(&self, charge: Duration) -> bool {
         let (state, (bytes, time)) = (self.replica.state.read(), self.replica.usage.replay());
+        let time = time + charge;
         // On a nearly full disk any snapshot helps: it lets old entries go.
         let least = if self.replica.disk_space.is_low() { 0 } else { *self.snapshot_log_bytes.start() };
         let most = *self.snapshot_log_bytes.end();
@@ -135,14 +149,28 @@ pub async fn maintain(mut groups: Vec<Group>, memory_bytes_max: u64) {
             tokio::time::sleep(MAINTENANCE_EVERY).await;
         }
         let ceiling = ceiling(groups.iter().map(|group| group.replica.bytes()).collect(), memory_bytes_max);
+        let charges = charges(groups.iter().map(|group| &group.replica.usage));
         let mut running = Vec::with_capacity(groups.len());
-        for group in groups {
-            if group.maintain(ceiling).await {
+        for (group, charge) in groups.into_iter().zip(charges) {
+            if group.maintain(ceiling, charge).await {
                 running.push(group);
             }
         }
         groups = running;
     }
+}
+
+/// Once a round: one group is charged with the time that a restart takes for all others, so it makes the node's next snapshot.
+///
+/// That is the one with the greatest burden. If it were the one with the longest log, groups that have gone quiet would keep
+/// theirs for ever, and leave a busy one little.
+fn charges<'a>(groups: impl Iterator<Item = &'a Usage>) -> Vec<Duration> {
+    let (burdens, times): (Vec<_>, Vec<_>) = groups.map(|usage| (usage.age(), usage.replay().1)).unzip();
+    let mut charges = vec![Duration::ZERO; times.len()];
+    if let Some(next) = (0..times.len()).max_by_key(|group| burdens[*group]) {
+        charges[next] = (times.iter().sum::<Duration>() - times[next]) / RECOVERING_MAX;
+    }
+    charges
 }
 
 /// How much each of these may have so that all together have `total`: those with the most give first.
@@ -173,6 +201,38 @@ mod tests {
         assert!(is_due_on_a_full_disk(1) && !is_due_on_a_full_disk(0));
         assert!(is_due(101, 1, 1_000), "nor has a large one any log");
         assert!(is_due(11, 6, 60), "many small entries take long, whatever their bytes");
+    }
+
+    /// A thousand rounds in which the first groups share 80 ms of work: the snapshots of each, and the most that a restart
+    /// would have applied.
+    fn work(groups: &[Usage; 8], busy: u32) -> ([u32; 8], Duration) {
+        let (mut snapshots, mut longest) = ([0; 8], Duration::ZERO);
+        for _ in 0..1_000 {
+            groups[..busy as usize].iter().for_each(|usage| usage.applied(0, Duration::from_millis(80) / busy));
+            for ((usage, charge), made) in groups.iter().zip(charges(groups.iter())).zip(&mut snapshots) {
+                if is_snapshot_due((0, usage.replay().1 + charge), 0, &(1..=1)) {
+                    usage.snapshot_begins();
+                    *made += 1;
+                }
+            }
+            longest = longest.max(groups.iter().map(|usage| usage.replay().1).sum());
+        }
+        (snapshots, longest)
+    }
+
+    #[test]
+    fn many_busy_groups_share_the_time_of_a_restart_and_each_writes_less_often_than_one_alone() {
+        let (([alone, ..], _), (each, longest)) = (work(&Default::default(), 1), work(&Default::default(), 8));
+        assert!(longest <= REPLAY_TIME_MAX * RECOVERING_MAX, "{longest:?}");
+        assert!(each.iter().all(|made| (1..alone).contains(made)), "{each:?} against {alone}");
+    }
+
+    #[test]
+    fn groups_that_have_gone_quiet_make_one_more_snapshot_and_leave_the_time_to_the_busy_one() {
+        let (groups, ([alone, ..], _)) = (Default::default(), work(&Default::default(), 1));
+        work(&groups, 8);
+        let ([busy, quiet @ ..], _) = work(&groups, 1);
+        assert!(busy <= alone + 3 && quiet.iter().all(|made| *made <= 1), "{busy} against {alone}, {quiet:?}");
     }
 
     #[test]

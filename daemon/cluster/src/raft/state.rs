@@ -66,7 +66,7 @@ impl State {
 }
 
 /// Runs blocking work on this thread, after the runtime has moved the thread's other tasks to another one.
-fn aside<T>(work: impl FnOnce() -> T) -> T {
+pub(crate) fn aside<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         // Outside of a runtime, or on one with a single thread, no tasks can be moved.

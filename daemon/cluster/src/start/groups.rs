@@ -11,6 +11,7 @@ use bravo_storage::state::{StateOptions, StateStore};
 use futures_util::{StreamExt, stream};
 use openraft::SnapshotPolicy;
 
+use super::apart::apart;
 use super::disk::Disk;
 use super::shares::Shares;
 use crate::events::Feed;
@@ -19,14 +20,12 @@ use crate::heal::Healing;
 use crate::raft::effects::Effects;
 use crate::raft::group::{Group, GroupOptions};
 use crate::raft::heartbeat::Timing;
+use crate::raft::maintenance::RECOVERING_MAX;
 use crate::raft::network::NetworkFactory;
 use crate::raft::proposer::ProposerOptions;
 use crate::raft::replica::Replica;
 use crate::raft::spill_order;
 use crate::transport::Transport;
-
-/// Groups that recover at a time: that is bound by the processor.
-const RECOVERING_MAX: usize = 2;
 
 pub(super) async fn start(
     config: &Config,
@@ -60,7 +59,8 @@ pub(super) async fn start(
             snapshots: disk.snapshots.clone(),
             snapshot_log_bytes: config.raft.snapshot_log_bytes_max / groups..=config.raft.snapshot_log_bytes_max,
         };
-        Group::start(replica, disk.log.group(id), network, options, tasks).await
+        let (log, tasks) = (disk.log.group(id), tasks.clone());
+        apart(Box::pin(async move { Group::start(replica, log, network, options, &tasks).await })).await?
     };
     let try_start = async |id| {
         let share = shares.take(id);
@@ -71,7 +71,7 @@ pub(super) async fn start(
         (id, share, tried)
     };
     let tries = stream::iter(shares.order().into_iter().map(try_start));
-    let mut tried: Vec<_> = tries.buffered(RECOVERING_MAX).collect().await;
+    let mut tried: Vec<_> = tries.buffer_unordered(RECOVERING_MAX as usize).collect().await;
     tried.sort_by_key(|(id, ..)| *id);
     // They know the members, from whom the others can be repaired.
     let running: Vec<Group> = tried.iter().flat_map(|(.., tried)| tried).flatten().cloned().collect();

@@ -9,6 +9,7 @@
 //! The steps are boxed, since the code of an `async fn` is generated in the crate that awaits it. That would be the program,
 //! with all of openraft, and builds for tests do not optimise the program.
 
+mod apart;
 mod arrival;
 mod caches;
 mod certificates;

@@ -16,7 +16,8 @@ section! {
         election_timeout_max_ms: u64 = 950, int(60, 120_000);
         /// Log bytes of a group since its last snapshot after which it makes a new one: what a node that was
         /// killed applies again when it starts. A group whose state in memory is smaller makes one earlier. So
-        /// does one that is outgrowing its memory, or whose log would take more than five seconds to apply again.
+        /// does one that is outgrowing its memory. Groups also make one in turn when a start would take more than
+        /// three seconds to apply all their logs again.
         snapshot_log_bytes_max: u64 = 64 * MIB, int(MIB, 64 * GIB);
         /// Jobs (or acks, nacks, extends, leases) that one log entry may carry. A single call with
         /// more goes alone.
