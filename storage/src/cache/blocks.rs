@@ -1,6 +1,7 @@
 //! Pages whose rows are read in no order, decoded on disk: a row then costs a kilobyte of the file, not its whole page.
 //!
 //! A page comes here when it is decoded for the second time, so a backlog that is worked off in order never does.
+//! While blocks are being read, the first time is enough.
 //! A block is, little endian: `(length u32, value) × rows, crc32c u32 of the page's id, the first position and those`.
 
 use std::io;
@@ -23,6 +24,8 @@ const SEEN: u64 = 1 << 15;
 const KEYS_SHARE_MAX: usize = 8;
 /// However little is read here, one of so many decoded pages may be written.
 const TRIAL_SHARE: u64 = 32;
+/// After a block was read, so many pages are written that were decoded only once.
+const TRUSTED: u64 = 32;
 /// What a page costs in memory beside its blocks and keys.
 const PAGE_OVERHEAD: usize = 256;
 
@@ -33,6 +36,8 @@ pub struct PageBlocks {
     seen: Box<[AtomicU64]>,
     /// Bytes that may be written. Reads earn them: pages that are pushed out before they are used must not wear the disk.
     credit: AtomicU64,
+    /// What is left of [`TRUSTED`].
+    trusted: AtomicU64,
     asked: Box<dyn Fn(bool) + Send + Sync>,
 }
 
@@ -66,17 +71,13 @@ impl PageBlocks {
         };
         let pages = CacheBuilder::new(memory_bytes).with_shards(4).with_name("bravo-blocks").with_weighter(weight);
         let (ring, seen) = (Ring::create(path, disk_bytes)?, (0..SEEN).map(|_| AtomicU64::new(0)).collect());
-        Ok(Self { ring, pages: pages.build(), seen, credit: disk_bytes.into(), asked })
+        Ok(Self { ring, pages: pages.build(), seen, credit: disk_bytes.into(), trusted: 0.into(), asked })
     }
 
     fn earn(&self, bytes: u64) {
         if self.credit.load(Ordering::Relaxed) < self.ring.bytes_max() {
             self.credit.fetch_add(bytes, Ordering::Relaxed);
         }
-    }
-
-    fn spend(&self, bytes: u64) -> bool {
-        self.credit.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |credit| credit.checked_sub(bytes)).is_ok()
     }
 
     fn read(&self, id: PageId, page: &Blocks, position: usize, watch: &dyn Engine) -> Option<Value> {
@@ -90,6 +91,7 @@ impl PageBlocks {
             (value, rest) = row.split_at_checked(u32::from_le_bytes(*length) as usize)?;
         }
         self.earn(block.len() as u64);
+        self.trusted.store(TRUSTED, Ordering::Relaxed);
         Some(Value::copy_from_slice(value))
     }
 }
@@ -98,13 +100,17 @@ impl BlockCache for PageBlocks {
     fn offer(&self, id: PageId, page: &Page, keys: Option<&Arc<PageKeys>>, watch: &dyn Engine) {
         let bytes = page.bytes();
         self.earn(bytes as u64 / TRIAL_SHARE);
-        let is_worth_it = page.rows() >= ROWS_MIN
-            && self.seen[(id.0 % SEEN) as usize].swap(id.0, Ordering::Relaxed) == id.0
-            && keys.is_none_or(|keys| keys.heap_bytes() as usize <= bytes / KEYS_SHARE_MAX);
-        if is_worth_it && self.spend(bytes as u64) {
+        if page.rows() < ROWS_MIN {
+            return;
+        }
+        let are_keys_small = keys.is_none_or(|keys| keys.heap_bytes() as usize <= bytes / KEYS_SHARE_MAX);
+        let is_new = self.seen[(id.0 % SEEN) as usize].swap(id.0, Ordering::Relaxed) != id.0;
+        // The store keeps the keys once it changes a row. If it still lacks them the next time, it decodes the page anyway.
+        let is_worth_it = if is_new { spend(&self.trusted, 1) } else { are_keys_small };
+        if is_worth_it && spend(&self.credit, bytes as u64) {
             let (blocks, edges) = encode(id, page);
             if let Some(place) = watch.watching(|| self.ring.append(&blocks)) {
-                self.pages.insert(id, Blocks { place, edges, keys: keys.cloned() });
+                self.pages.insert(id, Blocks { place, edges, keys: keys.filter(|_| are_keys_small).cloned() });
             }
         }
     }
@@ -126,6 +132,10 @@ impl BlockCache for PageBlocks {
     fn remove(&self, id: PageId) {
         self.pages.remove(&id);
     }
+}
+
+fn spend(has: &AtomicU64, cost: u64) -> bool {
+    has.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |has| has.checked_sub(cost)).is_ok()
 }
 
 fn encode(id: PageId, page: &Page) -> (Vec<u8>, Box<[Edge]>) {

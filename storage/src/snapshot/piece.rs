@@ -135,10 +135,7 @@ impl Piece {
 
     /// Its frames, one after the other.
     fn all_raw(&self) -> Result<Value, SnapshotError> {
-        if self.additions.is_none() {
-            return Ok(self.raw()?.into());
-        }
-        Ok(self.frames().map(Self::raw).collect::<Result<Vec<_>, _>>()?.concat().into())
+        self.decompress(self.frames()).map(Value::from)
     }
 
     pub(super) fn split<'a>(&self, raw: &'a [u8]) -> Result<Split<'a>, SnapshotError> {
@@ -162,12 +159,24 @@ impl Piece {
 
     /// Its own frame, checked and decompressed.
     pub(super) fn raw(&self) -> Result<Vec<u8>, SnapshotError> {
-        let mut frame = vec![0; self.body.bytes as usize];
-        self.body.clone().read_exact(&mut frame).map_err(SnapshotError::io("read", &self.body.source.path))?;
-        if blake3::hash(&frame) != self.hash {
-            return Err(self.damaged("checksum mismatch"));
+        self.decompress([self])
+    }
+
+    /// In one call, so that the rows need not be copied together.
+    fn decompress<'a>(&self, frames: impl IntoIterator<Item = &'a Self>) -> Result<Vec<u8>, SnapshotError> {
+        let (mut all, mut length) = (Vec::new(), 0_u32);
+        for frame in frames {
+            let start = all.len();
+            all.resize(start + frame.body.bytes as usize, 0);
+            let bytes = &mut all[start..];
+            frame.body.clone().read_exact(bytes).map_err(SnapshotError::io("read", &frame.body.source.path))?;
+            if blake3::hash(bytes) != frame.hash {
+                return Err(frame.damaged("checksum mismatch"));
+            }
+            let sum = raw_length(bytes).and_then(|own| length.checked_add(own));
+            length = sum.ok_or_else(|| frame.damaged("a piece does not say how long it is"))?;
         }
-        decompress(&frame).map_err(|error| self.damaged(error.to_string()))
+        Page::decompress(&all, length as usize).map_err(|error| self.damaged(error.to_string()))
     }
 
     /// An error unless its frames are what was written.
@@ -205,9 +214,8 @@ pub(super) fn keep_newest<V>(rows: &mut Vec<(&[u8], V)>) {
     });
 }
 
-fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
-    let length = zstd::zstd_safe::get_frame_content_size(frame).ok().flatten().and_then(|n| u32::try_from(n).ok());
-    Page::decompress(frame, length.ok_or_else(|| io::Error::other("a piece does not say how long it is"))? as usize)
+fn raw_length(frame: &[u8]) -> Option<u32> {
+    zstd::zstd_safe::get_frame_content_size(frame).ok()??.try_into().ok()
 }
 
 fn split(raw: &[u8], rows_expected: u64) -> Option<Split<'_>> {

@@ -65,9 +65,9 @@ impl Page {
         Self { raw, values: rows.iter().map(|(_, value)| value.clone()).collect(), keys: Some(Arc::new(keys)) }
     }
 
-    /// Decompresses a zstd frame of at most `length` bytes.
-    pub(crate) fn decompress(frame: &[u8], length: usize) -> std::io::Result<Vec<u8>> {
-        DECODER.with_borrow_mut(|decoder| decoder.decompress(frame, length))
+    /// Decompresses zstd frames of at most `length` bytes together.
+    pub(crate) fn decompress(frames: &[u8], length: usize) -> std::io::Result<Vec<u8>> {
+        DECODER.with_borrow_mut(|decoder| decoder.decompress(frames, length))
     }
 
     /// Encodes values as the page `id`.

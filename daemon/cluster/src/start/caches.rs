@@ -1,5 +1,6 @@
 //! The caches in front of rows that left memory, and how they share what is configured.
 
+use std::fs::{self, File};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -20,7 +21,9 @@ impl Caches {
         let (memory, disk) = (config.storage.cache_memory_bytes as usize, config.storage.cache_disk_bytes);
         let asked = CacheAsked::counter(DecodedPages::CACHE, DecodedPages::TIER);
         let pages = Arc::new(DecodedPages::counted_by(memory / 2, asked));
-        let blocks = (disk > 0).then(|| blocks(&dir.join("blocks"), memory / 4, disk / 4 * 3)).flatten();
+        let file = dir.join("blocks");
+        discard(&file);
+        let blocks = (disk > 0).then(|| blocks(&file, memory / 4, disk / 4 * 3)).flatten();
         let values = CacheOptions {
             name: DecodedPages::CACHE,
             memory_bytes: if blocks.is_some() { memory / 4 } else { memory / 2 },
@@ -29,6 +32,15 @@ impl Caches {
             ..CacheOptions::default()
         };
         Ok(Self { pages, blocks, values: PayloadCache::open(&dir.join("payloads"), values).await? })
+    }
+}
+
+/// Freeing a large file takes a second. It happens when the file is closed, so the start need not wait for it.
+fn discard(path: &Path) {
+    if let Ok(file) = File::open(path)
+        && fs::remove_file(path).is_ok()
+    {
+        tokio::task::spawn_blocking(|| drop(file));
     }
 }
 
@@ -46,4 +58,18 @@ fn blocks(path: &Path, memory_bytes: usize, disk_bytes: u64) -> Option<Arc<dyn B
 /// Counts what caches are asked.
 pub fn cache_asked(cache: &'static str, tier: &'static str, hit: bool) {
     CacheAsked { cache, tier, hit }.emit();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_blocks_of_the_last_start_go_also_if_the_disk_cache_is_now_off() {
+        let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::default());
+        config.storage.cache_disk_bytes = 0;
+        fs::write(dir.path().join("blocks"), "old").unwrap();
+        assert!(Caches::open(&config, dir.path()).await.unwrap().blocks.is_none());
+        assert!(!dir.path().join("blocks").exists());
+    }
 }

@@ -61,6 +61,21 @@ fn a_backlog_that_is_worked_off_in_order_writes_no_blocks() {
 }
 
 #[test]
+fn after_a_block_was_read_some_pages_are_decoded_only_once() {
+    let node = with_backlog(AMPLE);
+    // One row from each of so many pieces.
+    let decoded = |pieces: std::ops::Range<u32>| {
+        let before = node.cache.decoded();
+        for n in pieces.map(|piece| 300 + piece * 135) {
+            assert_eq!(node.store.get(&key(LARGE, n)), Some(value(LARGE, n)));
+        }
+        node.cache.decoded() - before
+    };
+    assert_eq!([0..20, 0..20, 0..20].map(decoded), [20, 20, 0]);
+    assert_eq!([20..40, 20..40].map(decoded), [20, 0]);
+}
+
+#[test]
 fn blocks_that_are_damaged_moved_or_gone_are_made_anew() {
     /// Two rows with their lengths, and the checksum.
     const BLOCK_BYTES: usize = 2_012;
