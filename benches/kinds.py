@@ -1,6 +1,6 @@
 """Whether memory and cost stay level while a node fills with jobs of each kind. Needs Linux.
 
-python3 benches/kinds.py FOLDER_OF_PROGRAMS [--jobs N] [--seconds N] [--queues N] [--only KIND...] [--port N]
+python3 benches/kinds.py FOLDER_OF_PROGRAMS [--jobs N] [--seconds N] [--kills] [--queues N] [--only KIND...] [--port N]
 """
 
 import argparse
@@ -99,7 +99,7 @@ def restart(cluster: Cluster, queues: list[str]) -> str:
     return f"ready {seconds:.1f} s after a kill, with {cluster.memory_mib()} MiB: {counts(cluster, queues)}"
 
 
-def measure(cluster: Cluster, queues: list[str], name: str, jobs: int, seconds: int) -> None:
+def measure(cluster: Cluster, queues: list[str], name: str, jobs: int, seconds: int, kills: bool) -> None:
     part, turns = jobs // PARTS, itertools.cycle(queues)
     for end in range(part, jobs + 1, part):
         before = cluster.cpu_seconds()
@@ -113,7 +113,9 @@ def measure(cluster: Cluster, queues: list[str], name: str, jobs: int, seconds: 
     while worked < seconds and counts(cluster, queues)["ready"] >= BATCH * len(queues):
         print(f"{name}: {work_off(cluster, queues)}", flush=True)
         worked += TURN_S
-    if worked:
+        if kills:
+            print(f"{name}: {restart(cluster, queues)}", flush=True)
+    if worked and not kills:
         print(f"{name}: {restart(cluster, queues)}", flush=True)
 
 
@@ -122,6 +124,7 @@ def main() -> None:
     parser.add_argument("programs", type=Path)
     parser.add_argument("--jobs", type=int, default=10_000_000)
     parser.add_argument("--seconds", type=int, default=TURN_S, help="how long workers then take jobs, at most")
+    parser.add_argument("--kills", action="store_true", help=f"kill the node after each {TURN_S} s of that work")
     parser.add_argument("--queues", type=int, default=1, choices=range(1, PARTITIONS + 1), help="one to a partition")
     parser.add_argument("--only", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--port", type=int, default=17700)
@@ -129,7 +132,7 @@ def main() -> None:
     for name in args.only:
         with ExitStack() as stack:
             cluster = Cluster(args.programs.resolve(), args.port, 1, stack)
-            measure(cluster, queues_apart(cluster, args.queues), name, args.jobs, args.seconds)
+            measure(cluster, queues_apart(cluster, args.queues), name, args.jobs, args.seconds, args.kills)
 
 
 if __name__ == "__main__":
