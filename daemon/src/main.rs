@@ -131,3 +131,25 @@ fn finish(result: anyhow::Result<()>) -> ExitCode {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_spare_thread_is_not_kept_for_work_that_comes_seldom() {
+        let work = async {
+            let mut threads = std::collections::HashSet::new();
+            // One that tokio kept would get each of these, however slow the machine is.
+            for _ in 0..50 {
+                threads.insert(tokio::task::spawn_blocking(|| std::thread::current().id()).await?);
+                if threads.len() == 3 {
+                    return Ok(());
+                }
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            anyhow::bail!("the same thread did all of it")
+        };
+        block_on(1, work).unwrap();
+    }
+}
