@@ -14,6 +14,7 @@ use crate::reply::{Leased, LeasedJob, Reply};
 use crate::row;
 use crate::state::State;
 use crate::table::{self, tag};
+use crate::txn::Key;
 
 /// What is left of one lease call.
 struct Budget {
@@ -93,7 +94,7 @@ impl State<'_> {
 
     /// Gives jobs from the front of the ready order; false when there is nothing more to give.
     fn give_front(&mut self, number: u32, lease: &Lease, budget: &mut Budget, given: &mut Vec<LeasedJob>) -> bool {
-        let Front { priority, lane, slot, before } = match self.find(number, lease, &mut budget.sight) {
+        let first = match self.find(number, lease, &mut budget.sight) {
             Found::Front(front) => front,
             Found::Empty(priority, lane) => {
                 self.skip_damaged(number, priority, lane);
@@ -104,17 +105,8 @@ impl State<'_> {
         };
         // With several lanes each lease moves its lane back, so that the next may be another's; and behind a job that has
         // waited long enough for its worker may be one that has not.
-        let is_whole = self.stats(number).lanes == 0 && lease.is_sought(slot, false);
-        let batch = if is_whole { budget.jobs } else { 1 };
-        let prefix = table::ready_slot(number, priority, lane, slot);
-        let mut front = Vec::with_capacity(batch.min(1_000) as usize);
-        row::walk(self.rows(), &prefix, &prefix, &mut |key, value| {
-            let is_first = front.is_empty() || table::last_u64(key) < before;
-            if is_first {
-                front.push((*key, row::parse::<u64>(self.rows(), key, value)));
-            }
-            is_first && (front.len() as u64) < batch
-        });
+        let is_whole = self.stats(number).lanes == 0 && lease.is_sought(first.slot, false);
+        let front = self.neighbours(number, &first, if is_whole { budget.jobs } else { 1 });
         // A first `reserve` would make room for four.
         if given.is_empty() {
             given.reserve_exact(front.len())
@@ -144,6 +136,24 @@ impl State<'_> {
             }
         }
         true
+    }
+
+    /// The row of `first` and those behind it in its slot, as far as no other slot comes between: at most `count`.
+    fn neighbours(&self, number: u32, first: &Front, count: u64) -> Vec<(Key, Option<u64>)> {
+        let mut rows = Vec::with_capacity(count.min(1_000) as usize);
+        if count == 1 {
+            rows.push(first.row);
+            return rows;
+        }
+        let prefix = table::ready_slot(number, first.priority, first.lane, first.slot);
+        row::walk(self.rows(), &prefix, &prefix, &mut |key, value| {
+            let is_next = rows.is_empty() || table::last_u64(key) < first.before;
+            if is_next {
+                rows.push((*key, row::parse::<u64>(self.rows(), key, value)));
+            }
+            is_next && (rows.len() as u64) < count
+        });
+        rows
     }
 
     /// A priority or lane counts jobs that are not there: damage, which must not block the others.

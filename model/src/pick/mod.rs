@@ -31,6 +31,8 @@ pub(crate) struct Front {
     pub(crate) slot: u8,
     /// Jobs of its slot from this place on come after another slot's front.
     pub(crate) before: u64,
+    /// Its row in the ready order, and the job that this names.
+    pub(crate) row: (Key, Option<u64>),
 }
 
 /// Jobs that would be the asker's, were they not kept for the workers that they look for.
@@ -255,18 +257,19 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
         let prefix = table::ready_lane(self.queue, priority, lane);
         let end = table::after(&prefix);
         let mut from = prefix;
-        let (mut first, mut before): (Option<(u64, u8)>, u64) = (None, u64::MAX);
+        let (mut first, mut before) = (None::<(Key, Option<u64>)>, u64::MAX);
         let mut is_empty = true;
         while let Some((key, seq)) = self.look(&from, &end) {
             is_empty = false;
             let (slot, place) = (table::slot_of(&key), table::last_u64(&key));
             self.sight.saw_sticky |= slot != 0;
-            if self.is_free(slot, requires, row::parse(self.rows, &key, &seq)) {
-                match first {
-                    Some((best, _)) if best < place => before = before.min(place),
-                    _ => {
-                        before = first.map_or(before, |(best, _)| before.min(best));
-                        first = Some((place, slot));
+            let seq = row::parse(self.rows, &key, &seq);
+            if self.is_free(slot, requires, seq) {
+                match first.map(|(best, _)| table::last_u64(&best)) {
+                    Some(best) if best < place => before = before.min(place),
+                    best => {
+                        before = best.map_or(before, |best| before.min(best));
+                        first = Some((key, seq));
                     }
                 }
             }
@@ -276,7 +279,7 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
         match first {
             // What is first is known when all slots were looked at.
             _ if self.is_short => None,
-            Some((_, slot)) => Some(Found::Front(Front { priority, lane, slot, before })),
+            Some(row) => Some(Found::Front(Front { priority, lane, slot: table::slot_of(&row.0), before, row })),
             None => is_empty.then_some(Found::Empty(priority, lane)),
         }
     }
