@@ -19,6 +19,9 @@ const PIECE_BYTES: usize = 128 << 10;
 pub(super) const PIECE_ROWS: u64 = 2_048;
 /// Snapshots are written far more often than they are read; level 1 keeps them cheap.
 const ZSTD_LEVEL: i32 = 1;
+/// Up to this size a frame gets no tables of codes. Making and reading those would take most of its time, for a few bytes.
+const TINY_BYTES: usize = 2 << 10;
+const ZSTD_LEVEL_TINY: i32 = -1;
 /// Frames are written so many bytes at a time, since one may have only some hundred.
 const WRITE_BYTES: usize = 64 << 10;
 
@@ -43,7 +46,9 @@ impl Frames {
     /// Takes the rows, if there are any, and writes them as a frame.
     pub(super) fn write(&mut self, rows: &mut Rows) -> Result<Option<Record>, SnapshotError> {
         let Some(first) = rows.first.take() else { return Ok(None) };
-        let frame = self.encoder.compress(&rows.bytes).map_err(|error| self.failed(error))?;
+        let level = if rows.bytes.len() <= TINY_BYTES { ZSTD_LEVEL_TINY } else { ZSTD_LEVEL };
+        let frame = self.encoder.set_compression_level(level).and_then(|()| self.encoder.compress(&rows.bytes));
+        let frame = frame.map_err(|error| self.failed(error))?;
         rows.bytes.clear();
         let (offset, bytes, hash) = (self.bytes, frame.len() as u64, *blake3::hash(&frame).as_bytes());
         self.put(&frame)?;

@@ -194,13 +194,20 @@ impl Piece {
     }
 }
 
-/// That of their bytes. The first sixteen mostly decide, which needs no call of `memcmp`.
+/// That of their bytes. Keys of one table are mostly as long, and then need no call of `memcmp`.
 #[inline]
 pub(super) fn order(one: &[u8], other: &[u8]) -> Ordering {
-    match one.first_chunk().zip(other.first_chunk()) {
-        Some((one, other)) if one != other => u128::from_be_bytes(*one).cmp(&u128::from_be_bytes(*other)),
-        _ => one.cmp(other),
-    }
+    let by_ends = || Some(ends(one, u128::from_be_bytes)?.cmp(&ends(other, u128::from_be_bytes)?));
+    let by_short_ends = || Some(ends(one, u64::from_be_bytes)?.cmp(&ends(other, u64::from_be_bytes)?));
+    let quick = if one.len() == other.len() { by_ends().or_else(by_short_ends) } else { None };
+    quick.unwrap_or_else(|| one.cmp(other))
+}
+
+/// The first and the last bytes as numbers, if they cover the key.
+#[inline]
+fn ends<const BYTES: usize, T>(key: &[u8], number: fn([u8; BYTES]) -> T) -> Option<(T, T)> {
+    let (first, last) = key.first_chunk().zip(key.last_chunk()).filter(|_| key.len() <= 2 * BYTES)?;
+    Some((number(*first), number(*last)))
 }
 
 /// Of neighbours with one key, the last.
@@ -238,7 +245,7 @@ mod tests {
     #[test]
     fn keys_of_all_lengths_are_ordered_by_their_bytes() {
         let key = |len: usize, at: usize| (0..len).map(|n| if n == at { 200 } else { 0 }).collect::<Vec<u8>>();
-        let keys: Vec<_> = (0..20).flat_map(|len| (0..=len).map(move |at| key(len, at))).collect();
+        let keys: Vec<_> = (0..35).flat_map(|len| (0..=len).map(move |at| key(len, at))).collect();
         for one in &keys {
             keys.iter().for_each(|other| assert_eq!(order(one, other), one.cmp(other), "{one:?} {other:?}"));
         }

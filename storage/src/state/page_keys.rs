@@ -83,7 +83,7 @@ impl PageKeys {
         let prefix = self.prefix.as_slice();
         let bytes = key.as_slice();
         let head = &bytes[..prefix.len().min(bytes.len())];
-        match head.cmp(prefix) {
+        match order(head, prefix) {
             Ordering::Less => return Err(0),
             Ordering::Greater => return Err(self.len()),
             Ordering::Equal => {}
@@ -94,7 +94,7 @@ impl PageKeys {
                 let (mut low, mut high) = (0, self.count);
                 while low < high {
                     let middle = (low + high) / 2;
-                    match self.tails[middle * width..(middle + 1) * width].cmp(wanted) {
+                    match order(&self.tails[middle * width..(middle + 1) * width], wanted) {
                         Ordering::Equal => return Ok(middle),
                         Ordering::Less => low = middle + 1,
                         Ordering::Greater => high = middle,
@@ -103,7 +103,8 @@ impl PageKeys {
                 Err(low)
             }
             Form::Front(starts) => {
-                let above = starts.partition_point(|start| parts(&self.tails[*start as usize..]).1 <= wanted);
+                let above =
+                    starts.partition_point(|start| order(parts(&self.tails[*start as usize..]).1, wanted).is_le());
                 let Some(block) = above.checked_sub(1) else { return Err(0) };
                 let positions = block * RESTART..self.count.min(above * RESTART);
                 find_in_block(&self.tails[starts[block] as usize..], positions, wanted)
@@ -213,6 +214,11 @@ fn find_in_block(mut tails: &[u8], positions: Range<usize>, wanted: &[u8]) -> Re
         tails = rest;
     }
     Err(positions.end)
+}
+
+/// Few bytes decide, which takes less time than a call of `memcmp`.
+fn order(one: &[u8], other: &[u8]) -> Ordering {
+    one.iter().cmp(other)
 }
 
 fn common_prefix(one: &[u8], other: &[u8]) -> usize {

@@ -91,6 +91,12 @@ impl PageReader {
         self.read(meta.id, meta.piece(), rows_of(meta)?)
     }
 
+    /// A page that is about to go. It is often in the cache, and else does not get there.
+    pub(super) fn page_once_more(&self, meta: &PageMeta) -> Result<Arc<Page>, EngineError> {
+        rows_of(meta)?;
+        self.cache.get(meta.id).map_or_else(|| self.page_uncached(meta).map(Arc::new), Ok)
+    }
+
     /// Reads from a snapshot, under the engine's watch.
     pub(super) fn beside<T>(&self, read: impl Fn() -> T) -> T {
         self.engine.watching(read)

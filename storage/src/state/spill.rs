@@ -291,7 +291,7 @@ impl StateStore {
 
     /// Writes a page anew with the rows that came up inside its range.
     fn rewrite(&self, old: &PageMeta, rows: Vec<(Key, Value)>, plan: &mut Plan) -> Result<(), EngineError> {
-        let page = self.reader.page_uncached(old).inspect_err(|error| self.reader.poison(error.clone()))?;
+        let page = self.reader.page_once_more(old).inspect_err(|error| self.reader.poison(error.clone()))?;
         plan.move_out(&rows);
         plan.replaced.push(*old.first());
         plan.batch.extend(old.piece().is_none().then(|| (old.id.engine_key(), None)));
