@@ -117,10 +117,17 @@ impl StateStore {
         !self.has_room_for_keys() || self.bytes() > self.crowded()
     }
 
-    fn is_worth_comparing(&self, Offer { first, end, piece, .. }: &Offer) -> bool {
+    fn is_worth_comparing(&self, offer: &Offer) -> bool {
         self.takes_additions()
-            && piece.members().is_none()
-            && (self.must_give_up_busy_rows() || self.pages.overlapping(first, Some(end)).all(PageMeta::has_all_rows))
+            && offer.piece.members().is_none()
+            && (self.must_give_up_busy_rows() || self.may_only_have_grown(offer))
+    }
+
+    /// Of a range that was written to. Counting its rows takes far less time than reading the piece.
+    fn may_only_have_grown(&self, Offer { first, end, piece, .. }: &Offer) -> bool {
+        let pages = || self.pages.overlapping(first, Some(end));
+        let rows = || pages().map(PageMeta::live).sum::<usize>() + self.active.range(first, Some(end)).count();
+        pages().all(PageMeta::has_all_rows) && rows() > piece.rows()
     }
 
     /// None if it is too large.

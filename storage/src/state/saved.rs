@@ -21,6 +21,8 @@ use super::store::StateStore;
 
 /// Less memory than this is not worth reading a piece for.
 const FREED_BYTES_MIN: u64 = 4 << 10;
+/// A range is worked on until it has lost no row for so many snapshots. When many projects take turns, it misses some by chance.
+const REST_SNAPSHOTS: usize = 16;
 
 /// A snapshot, as a store sees it: all rows in pieces, in key order. A bundle counts as one piece.
 pub trait Saved: Send + Sync {
@@ -79,8 +81,8 @@ pub enum Probed {
 pub(super) struct Newest {
     snapshot: Arc<dyn Saved>,
     moment: Moment,
-    /// That of the snapshot before.
-    earlier: Moment,
+    /// Those of the snapshots before, the latest first.
+    earlier: [Moment; REST_SNAPSHOTS],
     files: BTreeSet<u64>,
     /// Pieces that are not pages yet, the next one last. Made when memory is short.
     open: Option<Vec<usize>>,
@@ -91,6 +93,11 @@ pub(super) struct Newest {
 }
 
 impl Newest {
+    /// What is earlier for the next snapshot.
+    fn moments(&self) -> [Moment; REST_SNAPSHOTS] {
+        std::array::from_fn(|age| age.checked_sub(1).map_or(self.moment, |age| self.earlier[age]))
+    }
+
     fn is_stale(&self, page: &PageMeta) -> bool {
         page.piece().is_some_and(|piece| !piece.lies_in(&self.files))
     }
@@ -147,7 +154,7 @@ impl StateStore {
     pub fn saved(&mut self, snapshot: Arc<dyn Saved>, moment: Moment) {
         self.changes.written.forget_until(moment);
         let (files, grown, stale) = (snapshot.files(), Vec::new(), Vec::new());
-        let earlier = self.newest.as_ref().map_or(moment, |before| before.moment);
+        let earlier = self.newest.as_ref().map_or([moment; REST_SNAPSHOTS], Newest::moments);
         let newest = self.newest.insert(Newest { snapshot, moment, earlier, files, open: None, grown, stale });
         for page in self.pages.all() {
             newest.note_if_stale(page);
@@ -208,12 +215,12 @@ impl StateStore {
             let Some(end) = newest.end_of(number) else { continue };
             let (first, piece) = (newest.snapshot.first_key(number), newest.snapshot.piece(number));
             let (latest, table) = (self.changes.latest(&first, Some(&end)), usize::from(first.tag()));
-            let gains = latest.any > newest.moment && latest.altered <= newest.earlier && piece.members().is_none();
+            let gains = latest.any > newest.moment && latest.altered <= newest.earlier[0] && piece.members().is_none();
             if gains && self.takes_additions() {
                 gaining[table] += piece.rows() as u64 * ROW_OVERHEAD;
             }
             let is_page = self.pages.at(&first).is_some_and(|page| page.is_untouched(piece.hash()));
-            if !(is_page || (latest.altered > newest.earlier && self.is_worked_on_disk(&first, &end))) {
+            if !(is_page || self.is_worked_on_disk(newest, number)) {
                 open.push((gains.then_some(table), latest.any, number));
             }
         }
@@ -222,11 +229,14 @@ impl StateStore {
         open.into_iter().rev().map(|(.., number)| number).collect()
     }
 
-    /// Whether a range that lately lost rows had better keep its pages. Its piece would free little but their keys, and the next
-    /// write would read it for those.
-    fn is_worked_on_disk(&self, first: &Key, end: &Key) -> bool {
+    /// Whether the range of a piece lately lost rows, and had better keep its pages. The piece would free little but their keys,
+    /// and the next write would read it for those.
+    fn is_worked_on_disk(&self, newest: &Newest, piece: usize) -> bool {
+        let Some(end) = &newest.end_of(piece) else { return false };
+        let first = &newest.snapshot.first_key(piece);
         let mut weights = self.active.range(first, Some(end)).flat_map(|(_, slot)| slot).map(|value| weight_of(value));
-        !self.must_give_up_busy_rows()
+        self.changes.latest(first, Some(end)).altered > newest.earlier[REST_SNAPSHOTS - 1]
+            && !self.must_give_up_busy_rows()
             && self.pages.overlapping(first, Some(end)).any(|page| page.keys().is_some())
             && weights.try_fold(FREED_BYTES_MIN, u64::checked_sub).is_some()
     }
@@ -244,7 +254,9 @@ impl StateStore {
         let piece = newest.piece_of(&first);
         let Some(old) = self.stale_at(&first) else { return Ok(false) };
         let is_untouched = old.untouched().is_some();
-        self.close(piece)?;
+        if is_untouched || !self.newest.as_ref().is_some_and(|newest| self.is_worked_on_disk(newest, piece)) {
+            self.close(piece)?;
+        }
         let Some(old) = self.stale_at(&first) else { return Ok(!is_untouched) };
         if old.is_bundle() {
             self.unfold(&first)?;

@@ -135,6 +135,19 @@ fn a_piece_that_was_read_to_stand_in_is_not_read_again_for_new_keys() {
 }
 
 #[test]
+fn no_piece_is_read_to_stand_in_for_rows_that_are_being_replaced() {
+    let mut node = Node::new(16 << 20);
+    node.snapshot();
+    node.put(1, 0..100_000);
+    let file = node.snapshot();
+    node.put(1, (0..100_000).step_by(500));
+    std::fs::File::create(file.path()).unwrap();
+    assert!(node.store.bytes() > 12 << 20, "memory is short");
+    node.settle();
+    node.store.health().unwrap();
+}
+
+#[test]
 fn reads_make_no_more_filters_than_memory_has_room_for() {
     let (mut node, _) = grown(rules::NEWEST, 100_000);
     node.store.limit_memory(150_000);

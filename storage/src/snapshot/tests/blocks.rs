@@ -5,7 +5,7 @@ use std::fs;
 use bravo_model::{Read, Txn};
 
 use super::node::*;
-use crate::state::Place;
+use crate::state::{Place, Saved};
 
 /// Some fifty pieces.
 const ROWS: u32 = 6_000;
@@ -130,7 +130,33 @@ fn pages_that_keep_losing_rows_are_not_given_up_for_newer_pieces_until_they_rest
     node.store.limit_memory(2 << 20);
     assert!(take(&mut node, 0) > 0);
     assert_eq!([1, 2, 3].map(|turn| take(&mut node, turn)), [0; 3]);
+    let rest = |node: &mut Node, snapshots: u32| {
+        for _ in 0..snapshots {
+            node.snapshot();
+            node.settle();
+        }
+    };
+    rest(&mut node, 3);
+    assert_eq!(take(&mut node, 4), 0, "a range misses some snapshots by chance");
+    rest(&mut node, 16);
+    assert!(take(&mut node, 5) > 0, "their keys stayed in memory");
+}
+
+#[test]
+fn pages_that_keep_losing_rows_keep_their_keys_when_their_file_goes() {
+    let mut node = Node::with_blocks(2 << 20, AMPLE);
+    node.put(1, 0..40_000);
     node.snapshot();
+    node.restart();
     node.settle();
-    assert!(take(&mut node, 4) > 0, "their keys stayed in memory");
+    let take =
+        |node: &mut Node, turn: u32| (10_000 + turn..30_000).step_by(500).for_each(|n| node.store.delete(&key(1, n)));
+    take(&mut node, 0);
+    // So much that the next snapshot takes the first file over.
+    node.put(LARGE, 0..1_000);
+    assert_eq!(node.snapshot().files(), [2].into());
+    node.settle();
+    let before = node.cache.decoded();
+    take(&mut node, 1);
+    assert_eq!(node.cache.decoded(), before);
 }
