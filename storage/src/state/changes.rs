@@ -36,6 +36,9 @@ pub(super) struct Changes {
     listed: Vec<u16>,
     pub(super) written: Written,
     now: Moment,
+    /// The first moment that the snapshot which was begun last does not have, and how many parts had a row altered since.
+    unsaved: Moment,
+    pub(super) parts_altered: u32,
     /// The two parts that were written to last, by the first byte of the key: a command moves rows from one to the other.
     recent: [[u32; 2]; 256],
     /// Where the last range ended that was asked for. A snapshot asks for one after the other.
@@ -50,6 +53,8 @@ impl Default for Changes {
             listed: vec![0],
             written: Written::default(),
             now: Moment(0),
+            unsaved: Moment(0),
+            parts_altered: 0,
             recent: [[0; 2]; 256],
             asked: Hint::default(),
         }
@@ -68,6 +73,7 @@ impl Changes {
         let part = &mut self.changed[number];
         part.any = self.now;
         if !is_new {
+            self.parts_altered += u32::from(part.altered < self.unsaved);
             part.altered = self.now;
         }
         if part.unlisted != self.now {
@@ -84,9 +90,10 @@ impl Changes {
         }
     }
 
-    /// A snapshot begins: what is listed from now on is for the next one.
+    /// A snapshot begins: what is listed and counted from now on is for the next one.
     pub(super) fn list_anew(&mut self) {
         self.listed.fill(0);
+        (self.unsaved, self.parts_altered) = (self.now, 0);
     }
 
     /// Nothing is as it was.
@@ -122,8 +129,8 @@ impl Changes {
             Latest { any, ..self.latest(from, to) }
         };
         let changed = (0..starts.len()).map(part).collect();
-        let (listed, written) = (vec![0; starts.len()], std::mem::take(&mut self.written));
-        *self = Self { starts, changed, listed, written, now: self.now, ..Self::default() };
+        (self.listed, self.recent) = (vec![0; starts.len()], [[0; 2]; 256]);
+        (self.starts, self.changed, self.asked) = (starts, changed, Hint::default());
     }
 
     /// The last changes of any part that has keys of this range.

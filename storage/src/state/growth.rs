@@ -41,8 +41,14 @@ impl StateStore {
     /// The view for a snapshot that begins now.
     pub fn freeze_for_snapshot(&mut self) -> Frozen {
         (self.growth.added, self.growth.killed) = (0, 0);
+        let view = self.freeze();
         self.changes.list_anew();
-        self.freeze()
+        view
+    }
+
+    /// In about how many pieces rows were changed or removed since then. A start that applies those writes decodes each.
+    pub fn pieces_altered(&self) -> u32 {
+        self.changes.parts_altered
     }
 
     /// That snapshot wrote rows of this [weight](crate::snapshot::Unfinished::weight).

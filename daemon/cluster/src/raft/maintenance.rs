@@ -18,6 +18,8 @@ const MAINTENANCE_STEPS: usize = 16;
 /// A snapshot is due when a restart would take longer than this for the logs of all groups, judged by what they took the first
 /// time. Its caches are empty, so it may take twice as long.
 const REPLAY_TIME_MAX: Duration = Duration::from_secs(3);
+/// About what it takes to decode a piece. With thousands of them, twice as long would not be enough.
+const PIECE_TIME: Duration = Duration::from_micros(200);
 /// Groups that recover at a time, each on a thread of its own. More would push each other's pages out of the cache.
 pub(crate) const RECOVERING_MAX: u32 = 2;
 /// One entry counts as load for at most so long. A node that stood still in the middle of one was not busy.
@@ -118,7 +120,7 @@ impl Group {
 
     fn needs_snapshot(&self, charge: Duration) -> bool {
         let (state, (bytes, time)) = (self.replica.state.read(), self.replica.usage.replay());
-        let time = time + charge;
+        let time = time + charge + decoding_time(state.pieces_altered());
         // On a nearly full disk any snapshot helps: it lets old entries go.
         let least = if self.replica.disk_space.is_low() { 0 } else { *self.snapshot_log_bytes.start() };
         let most = *self.snapshot_log_bytes.end();
@@ -130,6 +132,12 @@ impl Group {
         let most = if state.wants_snapshot() { least } else { most };
         is_snapshot_due((bytes, time), self.replica.bytes(), &(least..=most))
     }
+}
+
+/// What counts for the pieces that a restart would decode. Most of the time stays for the log: a snapshot that comes sooner
+/// finds hardly fewer of them, and writes to each.
+fn decoding_time(pieces: u32) -> Duration {
+    PIECE_TIME.saturating_mul(pieces).min(REPLAY_TIME_MAX / 3)
 }
 
 /// Whether a restart would have too much to apply again, by the bytes of the log since the last snapshot and the time
@@ -201,6 +209,13 @@ mod tests {
         assert!(is_due_on_a_full_disk(1) && !is_due_on_a_full_disk(0));
         assert!(is_due(101, 1, 1_000), "nor has a large one any log");
         assert!(is_due(11, 6, 60), "many small entries take long, whatever their bytes");
+    }
+
+    #[test]
+    fn a_log_that_alters_many_pieces_is_due_sooner_but_never_at_once() {
+        let is_due = |ms, pieces| is_snapshot_due((0, Duration::from_millis(ms) + decoding_time(pieces)), 0, &(1..=1));
+        assert!(!is_due(2_500, 100) && is_due(2_500, 5_000));
+        assert!(!is_due(1_500, u32::MAX));
     }
 
     /// A thousand rounds in which the first groups share 80 ms of work: the snapshots of each, and the most that a restart

@@ -56,3 +56,20 @@ fn a_table_that_changes_everywhere_is_written_less_often_as_it_grows() {
         assert!(written.len() > 4 && written.iter().sum::<u64>() < 3 * written.last().unwrap(), "{written:?}");
     }
 }
+
+#[test]
+fn each_piece_that_lost_rows_counts_once_until_the_next_snapshot_begins() {
+    let mut node = Node::new(1 << 20);
+    node.put(1, (0..40_000).map(|n| n * 2));
+    node.snapshot();
+    node.put(1, (0..40).map(|n| n * 2_000 + 1));
+    assert_eq!(node.store.pieces_altered(), 0, "new rows are added without a read");
+    [0, 2, 40_000].iter().for_each(|n| node.store.delete(&key(1, *n)));
+    assert_eq!(node.store.pieces_altered(), 2);
+    let view = node.store.freeze_for_snapshot();
+    node.store.delete(&key(1, 4));
+    let begun = node.begin(view);
+    node.finish(begun);
+    node.store.delete(&key(1, 6));
+    assert_eq!(node.store.pieces_altered(), 1);
+}
