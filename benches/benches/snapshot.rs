@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bravo_model::command::NewJob;
+use bravo_model::command::{Ack, Lease, NewJob};
 use bravo_model::rules::{self, Rules};
 use bravo_model::{Command, Entry, Envelope, Key, Read, Reply, Txn, Value, apply};
 use bravo_storage::cache::PageBlocks;
@@ -17,6 +17,8 @@ static ROW: [u8; 128 << 10] = [0; 128 << 10];
 const ADDED: u64 = 200_000;
 /// Jobs with unique keys, or scattered rows, that end before a snapshot.
 const ENDED: u64 = 20_000;
+/// They take turns, so jobs are leased all over the ready order.
+const PROJECTS: u64 = 10_000;
 
 struct Replica {
     folder: tempfile::TempDir,
@@ -64,6 +66,41 @@ impl Replica {
         replica
     }
 
+    fn with_projects(jobs: u64) -> Self {
+        let mut replica = Self::new(64 << 20, rules::NEWEST);
+        replica.ask([Command::Raise(Rules::of_number(rules::NEWEST))]);
+        let project = |number: u64| bravo_benches::name(&format!("p{}", number * 7_919 % PROJECTS));
+        let job = |number: u64| NewJob { project: project(number), ..bravo_benches::job(8) };
+        for first in (0..jobs).step_by(ADDED as usize) {
+            replica.ask((first..first + ADDED).map(|number| Command::Enqueue(vec![job(number)])));
+            replica.snapshot(0);
+        }
+        replica
+    }
+
+    fn restart(&mut self) {
+        let (base, mut next) = (self.base.as_mut().expect("a snapshot"), self.store.successor());
+        base.file.fill(&mut next).expect("a sound snapshot");
+        self.store.replace(next);
+        let view = self.store.freeze();
+        self.store.divide(base.file.first_keys(), &view);
+        base.moment = view.moment();
+        drop(view);
+        self.store.saved(Arc::new(base.file.clone()), base.moment);
+        self.store.maintain();
+    }
+
+    /// Leases and acknowledges so many jobs.
+    fn work(&mut self, jobs: u64) {
+        for _ in 0..jobs / 100 {
+            let lease = Lease::new(bravo_benches::name("bench"), bravo_benches::name("worker"), 100);
+            let Some(Reply::Leased(leased)) = self.ask([Command::Lease(lease)]) else { panic!("no lease") };
+            assert_eq!(leased.jobs.len(), 100);
+            let acks = leased.jobs.iter().map(|job| Ack { seq: job.seq, token: job.token, result: None });
+            self.ask([Command::Ack(acks.collect())]);
+        }
+    }
+
     /// Another store over its snapshot, with so much disk for blocks.
     fn opened(&self, disk_bytes: u64) -> StateStore {
         let create = || PageBlocks::create(&self.folder.path().join("blocks"), 12 << 20, disk_bytes, Box::new(drop));
@@ -74,10 +111,12 @@ impl Replica {
         store
     }
 
-    fn ask(&mut self, commands: impl IntoIterator<Item = Command>) {
+    /// Answers the last reply.
+    fn ask(&mut self, commands: impl IntoIterator<Item = Command>) -> Option<Reply> {
         let commands = commands.into_iter().map(|command| Envelope::plain(command).encode()).collect();
-        let outcomes = apply(&mut self.store, 0, &Entry { at: 1_000, commands });
+        let mut outcomes = apply(&mut self.store, 0, &Entry { at: 1_000, commands });
         assert!(!outcomes.iter().any(|outcome| matches!(outcome.reply, Reply::Refused(_))));
+        outcomes.pop().map(|outcome| outcome.reply)
     }
 
     fn end_jobs(&mut self) {
@@ -138,6 +177,30 @@ fn reads_after_a_start(c: &mut Criterion) {
             });
         });
     }
+    group.finish();
+}
+
+/// Of a million jobs: a start whose log ends 20,000 of them, and as many with ten snapshots. Each sample is one of those.
+fn many_projects(c: &mut Criterion) {
+    let (mut group, mut replica) = (c.benchmark_group("many projects"), None);
+    let once = Duration::from_millis(1);
+    group.sample_size(20).sampling_mode(SamplingMode::Flat).warm_up_time(once).measurement_time(once);
+    group.bench_function("a start", |b| {
+        let replica = replica.get_or_insert_with(|| Replica::with_projects(1_000_000));
+        b.iter(|| {
+            replica.restart();
+            replica.work(ENDED);
+        });
+    });
+    group.bench_function("work", |b| {
+        let replica = replica.get_or_insert_with(|| Replica::with_projects(1_000_000));
+        b.iter(|| {
+            for _ in 0..10 {
+                replica.work(ENDED / 10);
+                replica.snapshot(0);
+            }
+        });
+    });
     group.finish();
 }
 
@@ -213,5 +276,5 @@ fn benches(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, reads_after_a_start, reads_in_no_order);
+criterion_group!(all, benches, reads_after_a_start, many_projects, reads_in_no_order);
 criterion_main!(all);

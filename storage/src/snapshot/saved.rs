@@ -13,20 +13,38 @@ use super::rows::SnapshotRows;
 use crate::state::{EngineError, Page, Probed, Saved, SavedPiece, StateStore};
 
 impl SnapshotFile {
-    /// Gives an empty store these rows. Pieces outside of bundles are read while its memory has room; of the others only those
-    /// at the ends of tables are. After an error the store is of no use.
+    /// Gives an empty store these rows. Tables that its memory has room for are read, the smallest first, but not their bundles. Of
+    /// the others only the ends are. After an error the store is of no use.
     pub fn fill(&self, store: &mut StateStore) -> Result<(), SnapshotError> {
         fill(store, &self.pieces)
     }
 }
 
+/// Nearly each command uses the small tables. A part of a large one would take their room, and hardly spare a read.
 pub(super) fn fill(store: &mut StateStore, pieces: &[Piece]) -> Result<(), SnapshotError> {
+    let mut tables: Vec<_> = pieces.chunk_by(|one, next| one.first.tag() == next.first.tag()).collect();
+    tables.sort_by_cached_key(|table| unbundled(table).count());
+    for table in tables {
+        let fits = store.has_room(unbundled(table).map(Piece::row_count).fold(0, u64::saturating_add));
+        fill_table(store, table, fits)?;
+    }
+    Ok(())
+}
+
+fn unbundled(pieces: &[Piece]) -> impl Iterator<Item = &Piece> {
+    pieces.iter().filter(|piece| piece.bundle.is_none())
+}
+
+/// The last piece may go on into other tables.
+fn fill_table(store: &mut StateStore, pieces: &[Piece], fits: bool) -> Result<(), SnapshotError> {
     for (index, piece) in pieces.iter().enumerate() {
-        let (end, is_bundle) = (pieces.get(index + 1).map(|next| next.first), piece.bundle.is_some());
-        match end.filter(|end| end.tag() == piece.first.tag()) {
+        let is_bundle = piece.bundle.is_some();
+        match pieces.get(index + 1).map(|next| next.first).filter(|end| end.tag() == piece.first.tag()) {
             Some(end) if end <= piece.first => return Err(piece.damaged("its pieces are out of order")),
-            Some(end) if is_bundle || !store.has_room() => store.fill_unread(piece.first, end, Arc::new(piece.clone())),
-            _ if is_bundle => fill(store, &piece.unfolded()?)?,
+            Some(end) if is_bundle || !fits || !store.has_room(0) => {
+                store.fill_unread(piece.first, end, Arc::new(piece.clone()));
+            }
+            _ if is_bundle => fill_table(store, &piece.unfolded()?, fits)?,
             _ => {
                 piece.verify()?;
                 store.fill(SnapshotRows::new([piece.clone()].into()))?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bravo_model::{Key, Value};
 
 use super::engine::EngineError;
+use super::layer::ROW_OVERHEAD;
 use super::page_index::PageMeta;
 use super::saved::SavedPiece;
 use super::store::StateStore;
@@ -13,7 +14,7 @@ use super::store::StateStore;
 const CHUNK_ROWS: usize = 4096;
 
 impl StateStore {
-    /// Puts `rows`, which must come in key order, behind all that the store has; returns how many there were.
+    /// Puts `rows`, which must come in key order, behind all that the store has of their table; returns how many there were.
     /// Memory stays within the budget as far as tables may be spilled. After an error the store is of no use.
     pub fn fill<E: From<EngineError>>(
         &mut self,
@@ -39,12 +40,12 @@ impl StateStore {
         Ok(count)
     }
 
-    /// Whether a store that is being filled has room for more rows, and for what the log will add to them.
-    pub(crate) fn has_room(&self) -> bool {
-        self.bytes() < self.options.memory_bytes_max / 2
+    /// Whether a store that is being filled has room for so many small rows, and for what the log will add to them.
+    pub(crate) fn has_room(&self, rows: u64) -> bool {
+        self.bytes().saturating_add(rows.saturating_mul(ROW_OVERHEAD)) < self.options.memory_bytes_max / 2
     }
 
-    /// Has the rows of a piece, from `first` to before `end` in one table, behind all that the store has, without reading them.
+    /// Has the rows of a piece, from `first` to before `end` in one table, behind its other rows, without reading them.
     pub(crate) fn fill_unread(&mut self, first: Key, end: Key, piece: Arc<dyn SavedPiece>) {
         Arc::make_mut(&mut self.pages).insert(PageMeta::of_piece(first, end, piece));
     }

@@ -160,6 +160,19 @@ fn a_start_leaves_a_large_snapshot_unread_and_its_damage_is_found_by_who_reads_i
 }
 
 #[test]
+fn a_start_reads_the_tables_that_fit_the_smallest_first_and_no_part_of_a_large_one() {
+    let mut node = Node::new(4 << 20);
+    let tables = [(1, 100_000), (3, 12_000), (4, 7_000), (5, 7_000)];
+    tables.iter().for_each(|(tag, rows)| node.put(*tag, 0..*rows));
+    node.snapshot();
+    node.restart();
+    let is_read = |(tag, rows): (u8, u32)| node.store.resident(&key(tag, rows / 2)).is_some();
+    assert_eq!(tables.map(is_read), [false, false, true, true]);
+    assert!(node.store.resident(&key(1, 0)).is_none());
+    assert_eq!(all(&node.store).len(), 126_000);
+}
+
+#[test]
 fn a_file_that_snapshots_gave_up_is_not_read_any_more() {
     let mut node = Node::new(1 << 20);
     node.put(LARGE, 0..3_000);
