@@ -12,6 +12,8 @@ use tokio::time::Sleep;
 
 /// What an HTTP/2 connection begins with.
 const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// The parts of a write up to this size are joined: the kernel's way for several costs more than that copy.
+const JOINED_BYTES_MAX: usize = 2 << 10;
 
 /// A connection whose first bytes are known.
 pub(super) struct Wire<T> {
@@ -87,6 +89,11 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Wire<T> {
         cx: &mut Context<'_>,
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        if bytes.iter().map(|part| part.len()).sum::<usize>() <= JOINED_BYTES_MAX {
+            let mut joined = [0; JOINED_BYTES_MAX];
+            let length = io::Write::write_vectored(&mut &mut joined[..], bytes)?;
+            return self.poll_write(cx, &joined[..length]);
+        }
         let tried = Pin::new(&mut self.inner).poll_write_vectored(cx, bytes);
         self.writing.judge(cx, tried)
     }
@@ -133,6 +140,21 @@ mod tests {
                 wire.read_to_end(&mut back).await.unwrap();
                 assert_eq!(back, said);
             }
+        }
+    }
+
+    #[tokio::test]
+    async fn parts_arrive_in_order_whether_or_not_they_are_joined() {
+        for (bytes, room) in
+            [(0, 64), (100, 7), (JOINED_BYTES_MAX - 4, 9_000), (JOINED_BYTES_MAX - 3, 9_000), (5_000, 700)]
+        {
+            let (mut peer, ours) = duplex(room);
+            peer.write_all(b"GET").await.unwrap();
+            let mut wire = Wire::greet(ours, PATIENCE).await.unwrap().unwrap();
+            let body: Vec<u8> = (0..=250).cycle().take(bytes).collect();
+            let (mut parts, mut came) = (Buf::chain(&b"head"[..], &body[..]), vec![0; 4 + bytes]);
+            tokio::try_join!(wire.write_all_buf(&mut parts), peer.read_exact(&mut came)).unwrap();
+            assert_eq!(came, [b"head", &body[..]].concat());
         }
     }
 
