@@ -16,6 +16,7 @@
 pub mod disk_space;
 pub mod events;
 mod free_log;
+mod gather;
 mod heal;
 pub mod homes;
 mod joining;

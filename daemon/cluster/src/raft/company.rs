@@ -8,12 +8,15 @@
 //! | got commands that were spread out, or were ended by one | waits, even if its first command finds no entry under way |
 //! | ran out without such commands, several times | leaves as soon as it is as large as the last of those |
 //! | neither | waits if commands queued up behind the entry before it |
+//!
+//! Many callers come back soon after their answers, but one by one. So after a large entry the next waits for half as many commands
+//! as were under way.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A batch of this many commands does not wait for more.
+/// A batch of this many commands does not wait for more, unless more than twice as many were under way.
 const ENOUGH: usize = 7;
 /// A wait ends this long after the entry before it began.
 const WAIT: Duration = Duration::from_millis(3);
@@ -60,11 +63,12 @@ impl Company {
         (self.entry_began, self.wait) = (now, None);
     }
 
-    /// No entry is under way any more, and so many commands have queued up.
-    pub(super) fn answered(&mut self, queued: usize, now: Instant) {
+    /// No entry is under way any more. The last one had so many commands, and so many have queued up.
+    pub(super) fn answered(&mut self, commands: usize, queued: usize, now: Instant) {
         let until = self.entry_began + WAIT;
-        if now < until && (queued > 0 || self.is_steady) {
-            let enough = self.callers.filter(|(_, at)| now < *at + COUNTED_FOR).map_or(ENOUGH, |(callers, _)| callers);
+        let enough = ENOUGH.max((commands + queued) / 2);
+        if now < until && (queued > 0 || self.is_steady || enough > ENOUGH) {
+            let enough = self.callers.filter(|(_, at)| now < *at + COUNTED_FOR).map_or(enough, |(callers, _)| callers);
             self.wait = Some(Wait { until, enough, since: (queued > 0).then_some(now), is_spread: false });
         }
     }

@@ -26,6 +26,7 @@ use super::company::Company;
 use super::group::RaftHandle;
 use super::lease::quorum_silence;
 use super::replica::Replica;
+use crate::gather::let_calls_arrive;
 use crate::raft_types::{Applied, Batch};
 
 /// Why a proposal has no reply.
@@ -87,6 +88,11 @@ const LARGE_COMMANDS: usize = 64;
 const LARGE_BYTES: usize = 64 << 10;
 /// Nor one with this many jobs that came in batches. A producer makes one command of the jobs of all its callers, who await the answer.
 const LARGE_JOBS: usize = 12;
+
+/// So many small commands are a sign of many callers, whose next calls may be in the sockets already.
+const BUSY_COMMANDS: usize = 8;
+/// Turns of the runtime in which those are read.
+const BUSY_TURNS: usize = 8;
 
 /// After this long without an answer from a majority, a leader proposes nothing more, and reports the outcome of
 /// pending commands as unknown.
@@ -174,6 +180,10 @@ async fn run(
             !arrived.is_empty() && inflight.is_empty() && company_until.is_none()
         };
         if may_go {
+            let is_busy = (BUSY_COMMANDS..options.batch_commands_max).contains(&arrived.len());
+            if is_busy && inflight.is_empty() && !is_bulky(&arrived) {
+                let_calls_arrive(BUSY_TURNS).await;
+            }
             // Twice, since dispatch lets others run too, and a worker's lease should not miss the entry of its ack.
             let_others_run().await;
             let_others_run().await;
@@ -213,10 +223,10 @@ async fn run(
                     Ok(Err(error)) => Err(ProposeError::Unknown(error.to_string())),
                     Err(_) => Err(ProposeError::Unknown("the leader stepped down".into())),
                 };
-                answer_all(replies, result);
                 if inflight.is_empty() {
-                    company.answered(arrived.len(), Instant::now());
+                    company.answered(replies.len(), arrived.len(), Instant::now());
                 }
+                answer_all(replies, result);
             }
             () = tokio::time::sleep_until(company_until.unwrap_or_else(Instant::now)), if company_until.is_some() => {
                 company.ran_out(arrived.len(), Instant::now());
@@ -243,9 +253,13 @@ async fn run(
 }
 
 fn is_large(arrived: &[Proposal]) -> bool {
+    arrived.len() >= LARGE_COMMANDS || is_bulky(arrived)
+}
+
+/// Whether the commands are worth an entry by what they carry, however few they are.
+fn is_bulky(arrived: &[Proposal]) -> bool {
     let batched = arrived.iter().filter_map(|proposal| Envelope::jobs_of_short(&proposal.command));
-    arrived.len() >= LARGE_COMMANDS
-        || arrived.iter().map(|proposal| proposal.command.len()).sum::<usize>() >= LARGE_BYTES
+    arrived.iter().map(|proposal| proposal.command.len()).sum::<usize>() >= LARGE_BYTES
         || batched.map(usize::from).sum::<usize>() >= LARGE_JOBS
 }
 

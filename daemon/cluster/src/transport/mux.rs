@@ -13,11 +13,16 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::TransportError;
 use super::frame::{Body, FrameReader, FrameWriter};
+use crate::gather::let_calls_arrive;
 
 /// Bytes after which a writer flushes what it gathered.
 const WRITE_BYTES: usize = 256 << 10;
 /// Calls that may wait to be written.
 const QUEUED_MAX: usize = 16 << 10;
+/// A write of so many forwarded calls is a sign that more are coming.
+const BUSY_CALLS: usize = 3;
+/// Turns of the runtime in which those are read.
+const BUSY_TURNS: usize = 4;
 
 type Answer = oneshot::Sender<Bytes>;
 
@@ -47,7 +52,8 @@ impl Mux {
         send.write_all(&kind.header(group, cluster)).await.map_err(|_| TransportError::Closed)?;
         let shared = Arc::new(Shared { pending: Mutex::new(Some(HashMap::new())), next_id: AtomicU64::new(1) });
         let (frames, queued) = mpsc::channel(QUEUED_MAX);
-        tokio::spawn(write_frames(send, queued));
+        let traffic = if kind == StreamKind::Client { Traffic::ForwardedCalls } else { Traffic::Other };
+        tokio::spawn(write_frames(send, queued, traffic));
         tokio::spawn(read_answers(FrameReader::new(receive), shared.clone()));
         Ok(Self { shared, frames })
     }
@@ -79,17 +85,38 @@ impl Mux {
     }
 }
 
+/// What one direction of a stream carries, which decides how its frames are gathered.
+#[derive(Clone, Copy)]
+pub(super) enum Traffic {
+    ForwardedCalls,
+    AnswersToForwarded,
+    /// Commits and elections may wait for these.
+    Other,
+}
+
 /// Writes queued frames, gathering whatever waits into one write.
-pub(super) async fn write_frames(mut stream: SendStream, mut queued: mpsc::Receiver<(u64, Body)>) {
-    let mut frames = FrameWriter::default();
+pub(super) async fn write_frames(mut stream: SendStream, mut queued: mpsc::Receiver<(u64, Body)>, traffic: Traffic) {
+    let (mut frames, mut in_last_write) = (FrameWriter::default(), 0);
     while let Some((id, body)) = queued.recv().await {
         frames.put(id, body);
         let_others_run().await;
-        while frames.waiting() < WRITE_BYTES {
-            match queued.try_recv() {
-                Ok((id, body)) => frames.put(id, body),
-                Err(_) => break,
+        match traffic {
+            Traffic::ForwardedCalls if in_last_write.max(1 + queued.len()) >= BUSY_CALLS => {
+                let_calls_arrive(BUSY_TURNS).await
             }
+            // The answers of one entry may take several rounds of tasks.
+            Traffic::AnswersToForwarded => {
+                let_others_run().await;
+                let_others_run().await;
+            }
+            Traffic::ForwardedCalls | Traffic::Other => {}
+        }
+        in_last_write = 1;
+        while frames.waiting() < WRITE_BYTES
+            && let Ok((id, body)) = queued.try_recv()
+        {
+            frames.put(id, body);
+            in_last_write += 1;
         }
         if frames.flush(&mut stream).await.is_err() {
             return;

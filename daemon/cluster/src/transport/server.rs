@@ -16,7 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::dialling::{Dialling, OUTGROWN, OUTGROWN_DETAIL, REMOVED};
 use super::frame::{Body, FrameReader};
-use super::mux::{HEADER_BYTES, StreamKind};
+use super::mux::{HEADER_BYTES, StreamKind, Traffic};
 use super::{carried, mux, tls};
 use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer, Request, Response, version};
 
@@ -133,7 +133,7 @@ async fn serve_stream(
                 }
                 .boxed()
             };
-            serve_calls(send, receive, CALLS_MAX, handle).await;
+            serve_calls(send, receive, kind, handle).await;
         }
         StreamKind::Client | StreamKind::Chunks => {
             let handle = move |body: Bytes| {
@@ -148,8 +148,7 @@ async fn serve_stream(
                 }
                 .boxed()
             };
-            let calls = if kind == StreamKind::Chunks { CHUNKS_MAX } else { CALLS_MAX };
-            serve_calls(send, receive, calls, handle).await;
+            serve_calls(send, receive, kind, handle).await;
         }
         StreamKind::Append => {
             let _ = send.set_priority(2);
@@ -163,11 +162,13 @@ async fn serve_stream(
 async fn serve_calls(
     send: SendStream,
     receive: RecvStream,
-    calls_max: usize,
+    kind: StreamKind,
     handle: impl Fn(Bytes) -> BoxFuture<'static, Option<Body>>,
 ) {
+    let calls_max = if kind == StreamKind::Chunks { CHUNKS_MAX } else { CALLS_MAX };
+    let traffic = if kind == StreamKind::Client { Traffic::AnswersToForwarded } else { Traffic::Other };
     let (answers, queued) = mpsc::channel(ANSWERS_MAX);
-    let writer = tokio::spawn(mux::write_frames(send, queued));
+    let writer = tokio::spawn(mux::write_frames(send, queued, traffic));
     let mut reader = FrameReader::new(receive);
     let mut calls = FuturesUnordered::new();
     loop {
@@ -193,7 +194,7 @@ async fn serve_calls(
 /// Feeds a group's append requests to openraft, pipelined, and answers in order.
 async fn serve_appends(group: GroupId, send: SendStream, receive: RecvStream, service: Arc<dyn Service>) {
     let (answers, queued) = mpsc::channel(ANSWERS_MAX);
-    let writer = tokio::spawn(mux::write_frames(send, queued));
+    let writer = tokio::spawn(mux::write_frames(send, queued, Traffic::Other));
     let mut reader = FrameReader::new(receive);
     'sessions: loop {
         let (requests, stream) = mpsc::channel(APPENDS_MAX);

@@ -52,7 +52,7 @@ impl Proposer {
             }
             *now += STEP;
             if let Some((_, commands)) = under_way.take_if(|(ends, _)| *ends == step) {
-                company.answered(batch, *now);
+                company.answered(commands, batch, *now);
                 if come_back {
                     arrivals.iter_mut().skip(step + CALLER_STEPS).take(commands).for_each(|next| *next += 1);
                 }
@@ -108,14 +108,38 @@ fn steady_arrivals_are_gathered_also_after_a_time_of_few_callers() {
 fn a_command_that_comes_when_the_wait_is_over_ends_it_without_the_timer() {
     let began = Instant::now();
     let mut company = Company::new(began);
-    company.answered(1, began + WAIT - 2 * STEP);
+    company.answered(1, 1, began + WAIT - 2 * STEP);
     company.arrived(began + WAIT - STEP);
     assert_eq!(company.until(2), Some(began + WAIT));
     company.arrived(began + WAIT);
     assert_eq!(company.until(3), None);
 
     company.entry_begins(began + WAIT);
-    company.answered(0, began + WAIT + STEP);
+    company.answered(3, 0, began + WAIT + STEP);
     assert_eq!(company.until(1), Some(began + 2 * WAIT), "commands come steadily");
     assert_eq!(company.until(ENOUGH), None);
+}
+
+#[test]
+fn after_a_large_entry_the_next_waits_for_half_of_the_callers_and_no_longer_than_usual() {
+    let began = Instant::now();
+    let after = |commands, queued, took| {
+        let mut company = Company::new(began);
+        company.answered(commands, queued, began + took);
+        company
+    };
+    for company in [after(60, 0, STEP), after(50, 10, STEP)] {
+        assert_eq!((company.until(29), company.until(30)), (Some(began + WAIT), None));
+    }
+    assert_eq!(after(30, 30, STEP).until(30), None, "the other half is there");
+    assert_eq!(after(60, 1, WAIT).until(1), None, "a slow disk has had the time");
+}
+
+#[test]
+fn any_number_of_callers_seldom_waits_for_the_timer() {
+    let mut proposer = Proposer::new();
+    for callers in [100, 8, 40, 1, 16, 24, 3] {
+        let second = proposer.with_callers(callers);
+        assert!(second.waits_ran_out <= 6, "{callers}: {second:?}");
+    }
 }
