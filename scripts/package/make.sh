@@ -1,18 +1,19 @@
 #!/usr/bin/env bash
-# Makes the packages of Bravo from this checkout: the same bytes from the same commit and tools, which twice.sh checks.
+# Makes the packages of Bravo from this checkout: the same bytes from the same commit, tools and profile, which twice.sh checks.
 #
-#   scripts/package/make.sh [--arch ARCH] [--glibc VERSION] [--pgo FILE] [--binaries DIR] [--out DIR] [--quick] [KIND]...
+#   scripts/package/make.sh [--arch ARCH] [--glibc VERSION] [--pgo FILE | --no-pgo] [--binaries DIR] [--out DIR] [--quick] [KIND]...
 #
 # KIND is archives, debian, docker, npm or python-wheel; all of them, into target/packages, unless given.
 # The programs are built for x86_64 or arm64, this machine's kind unless given, and for glibc 2.28 (Debian 10, RHEL 8) or later,
 # unless --binaries names a folder with bravod, bravo and bravo-agent. --quick packs for tests.
-# --pgo optimises them for usual loads, by the file that train.sh wrote.
+# They are optimised by a profile of usual loads, which train.sh takes first and which is put beside the packages. --pgo names
+# an earlier one. There is none with --no-pgo, for another kind of machine, or where train.sh lacks its tools.
 # The first line of each deploy/*/make.sh that is no comment says which programs it needs.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
-binaries='' pgo='' arch=$(uname -m) glibc=2.28 kinds=()
+binaries='' pgo='' trains=1 arch=$(uname -m) glibc=2.28 kinds=()
 export OUT=$target/packages
 export BRAVO_QUICK=''
 while [ $# -gt 0 ]; do
@@ -20,7 +21,8 @@ while [ $# -gt 0 ]; do
         --binaries) binaries=$(realpath "$2"); shift ;;
         --arch) arch=$2; shift ;;
         --glibc) glibc=$2; shift ;;
-        --pgo) pgo=$(realpath --canonicalize-existing "$2"); shift ;;
+        --pgo) pgo=$(realpath --canonicalize-existing "$2") trains=''; shift ;;
+        --no-pgo) pgo='' trains='' ;;
         --out) OUT=$(realpath --canonicalize-missing "$2"); shift ;;
         --quick) BRAVO_QUICK=1 ;;
         archives | debian | docker | npm | python-wheel) kinds+=("$1") ;;
@@ -29,6 +31,16 @@ while [ $# -gt 0 ]; do
     shift
 done
 if [ ${#kinds[@]} = 0 ]; then kinds=(archives debian docker npm python-wheel); fi
+
+profile=$target/bravo.profdata
+if [ -z "$binaries" ] && [ -n "$trains" ] && [ "${arch/arm64/aarch64}" = "$(uname -m)" ]; then
+    if scripts/package/train.sh; then pgo=$profile; else [ $? = 3 ]; fi
+elif [[ $pgo = *.gz ]]; then
+    mkdir -p "$target"
+    gzip --decompress < "$pgo" > "$profile"
+    pgo=$profile
+fi
+[ -n "$binaries$pgo" ] || echo "without a profile the programs are smaller, and slower: see docs/performance.md" >&2
 [ -n "$binaries" ] || binaries=$(scripts/package/build.sh "$target" "$arch" "$glibc" "$pgo")
 
 export WORK=$OUT/work
@@ -52,6 +64,9 @@ done
 GLIBC=$(readelf --version-info "$WORK"/bin/* | grep -o 'GLIBC_[0-9.]*' | sort --version-sort | tail -n 1 | cut -d _ -f 2)
 echo "Bravo $VERSION for $ARCH, with glibc $GLIBC or later"
 
+# Whoever checks these packages needs it to get the same bytes.
+kept=$OUT/bravo-$VERSION-$ARCH.profdata.gz
+if [ -n "$pgo" ]; then gzip --no-name < "$pgo" > "$kept"; else rm -f "$kept"; fi
 python3 scripts/package/licenses.py > "$WORK/THIRD-PARTY-LICENSES"
 scripts/package/sbom.sh programs "$WORK/bin/bravod" > "$WORK/bravo.cdx.json"
 making=()

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Writes target/bravo.profdata, for `make.sh --pgo`: how often each branch of the programs is taken under usual loads. It fits this
-# commit, this version of Rust and this machine's kind. Needs `rustup component add llvm-tools`, or micromamba.
+# Writes target/bravo.profdata, for make.sh: how often each branch of the programs is taken under usual loads. It fits this
+# commit, this version of Rust and this machine's kind. Needs `rustup component add llvm-tools`, or micromamba; else its status
+# is 3. It runs clusters on loopback.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
@@ -10,6 +11,10 @@ profdata=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
 if [ ! -x "$profdata" ]; then
     llvm=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
     profdata=$target/llvm-$llvm/bin/llvm-profdata
+    if [ ! -x "$profdata" ] && ! command -v micromamba > /dev/null; then
+        echo "a profile needs \`rustup component add llvm-tools\`, or micromamba" >&2
+        exit 3
+    fi
     [ -x "$profdata" ] || micromamba create --yes --quiet --prefix "$target/llvm-$llvm" --channel conda-forge "llvm-tools=$llvm"
 fi
 

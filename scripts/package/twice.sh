@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Makes the packages of the last commit twice and compares them: in two folders, one after the other, with another home of cargo,
 # umask and time zone. Arguments go to make.sh, with full paths. That is two whole builds, unless --binaries leaves them out.
+# The second takes the profile that lies beside the packages of the first.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 unset CARGO_TARGET_DIR SOURCE_DATE_EPOCH
@@ -19,6 +20,9 @@ make_in() {
     "$1/scripts/package/make.sh" "${@:2}"
 }
 (umask 022 && TZ=UTC0 make_in "$first" "$@")
+for profile in "$first"/target/packages/*.profdata.gz; do
+    if [ -e "$profile" ]; then set -- "$@" --pgo "$profile"; fi
+done
 (umask 077 && TZ=EAST-13 CARGO_HOME=$folder/cargo make_in "$second" "$@")
 
 if ! diff {"$first","$second"}/target/packages/SHA256SUMS; then
