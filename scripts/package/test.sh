@@ -43,6 +43,7 @@ else
     echo 'left out: debian and docker, since their containers are started by root alone'
 fi
 if [ ${#kinds[@]} = 0 ]; then exit; fi
+scripts/package/test-profile.sh
 
 folder=$(mktemp -d)
 . scripts/package/install.sh
