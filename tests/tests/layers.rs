@@ -95,7 +95,7 @@ const ORDER: [(&str, &str); 4] = [
     ("daemon/common/src", "ids last time tasks config telemetry reload"),
     (
         "daemon/cluster/src",
-        "members homes events disk_space raft_types protocol transport
+        "gather members homes events disk_space raft_types protocol transport
          raft query router reads
          peer_service joining membership leadership reconcile upgrade free_log heal start",
     ),
