@@ -8,6 +8,8 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 
 const ROWS: u64 = 20_000;
 const TAG: u8 = 1;
+/// More than the processor's nearer caches hold.
+const MANY_ROWS: u64 = 200_000;
 
 fn key(n: u64) -> Key {
     let mut bytes = [TAG; 9];
@@ -64,6 +66,19 @@ fn benches(c: &mut Criterion) {
                 cold.put(key, Value::new());
                 cold.delete(&key);
             }
+        });
+    });
+    let (mut many, mut oldest) = (StateStore::new(engine(5), StateOptions::default()), 0);
+    let scattered = |n: u64| key(n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    (0..MANY_ROWS).for_each(|n| many.put(scattered(n), Value::new()));
+    group.bench_function("get, put and delete 20,000 rows in no order", |b| {
+        b.iter(|| {
+            for n in oldest..oldest + ROWS {
+                assert!(many.contains(&scattered(n + MANY_ROWS / 2)));
+                many.put(scattered(n + MANY_ROWS), Value::new());
+                many.delete(&scattered(n));
+            }
+            oldest += ROWS;
         });
     });
     group.finish();

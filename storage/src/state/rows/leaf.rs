@@ -8,7 +8,9 @@ use bravo_model::Key;
 use crate::state::hint::Hint;
 
 /// A full leaf takes 4 KiB.
-pub(super) const ROWS_MAX: usize = 64;
+pub(super) const ROWS_MAX: usize = GROUP_ROWS * GROUP_ROWS;
+/// A search picks one group of so many rows, then one of these.
+const GROUP_ROWS: usize = 8;
 
 /// The place of a leaf among all of its table.
 pub(super) type LeafId = usize;
@@ -82,8 +84,13 @@ impl<V> Leaf<V> {
         Self { from: upper.rows[0].0, ..upper }
     }
 
+    /// Such a leaf is seldom in the processor's cache. A binary search would wait for memory six times, one after the other. Here
+    /// the reads of each round do not depend on each other: first the last rows of the groups, then the rows of one group.
     #[inline(never)]
     fn search(&self, key: &Key) -> Result<usize, usize> {
-        self.rows.binary_search_by(|(other, _)| other.cmp(key))
+        let is_below = |at: &usize| self.rows.get(*at).is_some_and(|(other, _)| other < key);
+        let group = GROUP_ROWS * (1..ROWS_MAX / GROUP_ROWS).map(|next| next * GROUP_ROWS - 1).filter(is_below).count();
+        let at = group + (group..group + GROUP_ROWS).filter(is_below).count();
+        if self.rows.get(at).is_some_and(|(other, _)| other == key) { Ok(at) } else { Err(at) }
     }
 }
