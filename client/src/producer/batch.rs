@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
+use super::relay::{Answer, Others, Relays};
 use crate::net::Backoff;
 use crate::{Enqueued, Error};
 
@@ -17,15 +18,21 @@ pub(super) struct Entry {
     pub(super) jobs: Vec<proto::NewJob>,
     pub(super) bytes: usize,
     pub(super) end: Instant,
+    /// Its caller waits for the answer from now on.
+    pub(super) is_awaited: bool,
     /// None: its caller was told that the outcome is not known.
-    pub(super) reply: Option<oneshot::Sender<Result<Vec<Enqueued>, Error>>>,
+    pub(super) reply: Option<oneshot::Sender<Answer>>,
     pub(super) _room: OwnedSemaphorePermit,
 }
 
 impl Entry {
-    fn answer(self, answer: Result<Vec<Enqueued>, Error>) {
+    pub(super) fn answer(mut self, outcome: Result<Vec<Enqueued>, Error>, others: Option<Others>) {
+        self.tell(Answer { outcome, _others: others });
+    }
+
+    fn tell(&mut self, answer: Answer) {
         // A caller that went away does not want to know.
-        let _ = self.reply.map(|reply| reply.send(answer));
+        let _ = self.reply.take().map(|reply| reply.send(answer));
     }
 
     /// What a node looks at when it has too much to do: others may well be taken in.
@@ -87,8 +94,13 @@ impl Batch {
         self.entries.iter().map(|entry| entry.end).max().unwrap_or(self.end)
     }
 
+    fn jobs(&self) -> usize {
+        self.entries.iter().map(|entry| entry.jobs.len()).sum()
+    }
+
     pub(super) fn message(&self, id: u64) -> proto::EnqueueBatch {
-        let jobs = self.entries.iter().flat_map(|entry| &entry.jobs).cloned().collect();
+        let mut jobs = Vec::with_capacity(self.jobs());
+        self.entries.iter().for_each(|entry| jobs.extend_from_slice(&entry.jobs));
         // It is repeated until its callers stop waiting, and no longer.
         let left = self.last_end().saturating_duration_since(Instant::now()) + KEY_KEPT_AFTER;
         let key_kept_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
@@ -96,24 +108,25 @@ impl Batch {
     }
 
     /// Tells each caller what became of its jobs.
-    pub(super) fn settle(self, jobs: Vec<proto::EnqueuedJob>) {
-        let expected: usize = self.entries.iter().map(|entry| entry.jobs.len()).sum();
+    pub(super) fn settle(self, jobs: Vec<proto::EnqueuedJob>, relays: &mut Relays) {
+        let expected = self.jobs();
         if jobs.len() != expected {
             let detail = format!("{} answers for {expected} jobs", jobs.len());
             return self.fail(&Error::Broken(detail));
         }
         let mut jobs = jobs.into_iter().map(Enqueued::from);
-        for entry in self.entries {
-            let mine = jobs.by_ref().take(entry.jobs.len()).collect();
-            entry.answer(Ok(mine));
-        }
+        let answers = self.entries.into_iter().map(|entry| {
+            let own = jobs.by_ref().take(entry.jobs.len()).collect();
+            (entry, own)
+        });
+        relays.tell(answers.collect(), Instant::now());
     }
 
     /// Tells each caller that it failed.
     pub(super) fn fail(self, error: &Error) {
         let error = if self.unknown { error.clone().after_unclear() } else { error.clone() };
         for entry in self.entries {
-            entry.answer(Err(error.clone()));
+            entry.answer(Err(error.clone()), None);
         }
     }
 
@@ -123,14 +136,14 @@ impl Batch {
         let is_late = |entry: &Entry| entry.end <= now;
         if self.unknown {
             for entry in self.entries.iter_mut().filter(|entry| is_late(entry)) {
-                let _ = entry.reply.take().map(|reply| reply.send(Err(error.clone().after_unclear())));
+                entry.tell(Answer { outcome: Err(error.clone().after_unclear()), _others: None });
             }
             let waiting = self.entries.iter().filter(|entry| entry.reply.is_some());
             self.end = waiting.map(|entry| entry.end).min()?;
             return Some(self);
         }
         let (late, rest): (Vec<_>, Vec<_>) = self.entries.into_iter().partition(is_late);
-        late.into_iter().for_each(|entry| entry.answer(Err(error.clone())));
+        late.into_iter().for_each(|entry| entry.answer(Err(error.clone()), None));
         let left = Self::new(&self.producer, rest, now);
         (!left.entries.is_empty()).then_some(Self { due: self.due, made: self.made, ..left })
     }

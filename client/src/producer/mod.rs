@@ -12,8 +12,10 @@
 
 mod batch;
 mod pump;
+mod relay;
 mod session;
 
+use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -28,6 +30,7 @@ use crate::client::LONGEST;
 use crate::net::background;
 use crate::{Client, Enqueued, Error, NewJob, limits};
 use batch::Entry;
+use relay::Answer;
 
 /// What one unit of room holds.
 const ROOM_UNIT: usize = 256;
@@ -119,7 +122,7 @@ pub struct Producer {
 impl Producer {
     /// Enqueues a job; returns when it is durable. Waits first where there is no room.
     pub async fn enqueue(&self, job: NewJob) -> Result<Enqueued, Error> {
-        let jobs = self.submit(vec![job]).await?.await?;
+        let jobs = self.hand_over(vec![job], true).await?.await?;
         jobs.into_iter().next().ok_or_else(|| Error::Broken("an empty answer".into()))
     }
 
@@ -127,6 +130,10 @@ impl Producer {
     /// of them may be.
     pub async fn enqueue_many(&self, mut jobs: Vec<NewJob>) -> Result<Vec<Enqueued>, Error> {
         self.client.fit_jobs(&mut jobs, None).await?;
+        let fits = |jobs: &[NewJob]| bytes_of(jobs) <= self.options.batch_bytes;
+        if (1..=self.options.batch_jobs).contains(&jobs.len()) && fits(&jobs) {
+            return self.hand_over(jobs, true).await?.await;
+        }
         let mut enqueued = Vec::with_capacity(jobs.len());
         let mut pending = Vec::new();
         let (mut chunk, mut bytes) = (Vec::new(), 0);
@@ -151,13 +158,17 @@ impl Producer {
 
     /// Hands over the jobs of at most one batch, which stay together; waits for room only, and until payloads above 1 MiB are
     /// stored. What becomes of them is told by [`Pending`].
-    pub async fn submit(&self, mut jobs: Vec<NewJob>) -> Result<Pending, Error> {
+    pub async fn submit(&self, jobs: Vec<NewJob>) -> Result<Pending, Error> {
+        self.hand_over(jobs, false).await
+    }
+
+    async fn hand_over(&self, mut jobs: Vec<NewJob>, is_awaited: bool) -> Result<Pending, Error> {
         if jobs.is_empty() || jobs.len() > self.options.batch_jobs {
             let detail = format!("jobs: 1 to {}, these are {}", self.options.batch_jobs, jobs.len());
             return Err(Error::Refused(Refusal::new(Code::InvalidArgument, detail)));
         }
         self.client.fit_jobs(&mut jobs, None).await?;
-        let bytes: usize = jobs.iter().map(|job| job.0.encoded_len()).sum();
+        let bytes = bytes_of(&jobs);
         if bytes > self.options.batch_bytes {
             let detail = format!("jobs: {bytes} bytes, at most {} go together", self.options.batch_bytes);
             return Err(Error::Refused(Refusal::new(Code::PayloadTooLarge, detail)));
@@ -167,7 +178,8 @@ impl Producer {
         let room = self.room.clone().acquire_many_owned(units).await.map_err(|_| Error::Stopped)?;
         let (reply, answer) = oneshot::channel();
         let jobs = jobs.into_iter().map(Into::into).collect();
-        let entry = Entry { jobs, bytes, end: Instant::now() + self.options.deadline, reply: Some(reply), _room: room };
+        let end = Instant::now() + self.options.deadline;
+        let entry = Entry { jobs, bytes, end, is_awaited, reply: Some(reply), _room: room };
         self.inbox.send(entry).map_err(|_| Error::Stopped)?;
         Ok(Pending(answer))
     }
@@ -180,14 +192,23 @@ impl Producer {
     }
 }
 
+fn bytes_of(jobs: &[NewJob]) -> usize {
+    jobs.iter().map(|job| job.0.encoded_len()).sum()
+}
+
 /// What becomes of submitted jobs: a future. Dropping it does not take them back.
-#[derive(Debug)]
-pub struct Pending(oneshot::Receiver<Result<Vec<Enqueued>, Error>>);
+pub struct Pending(oneshot::Receiver<Answer>);
+
+impl fmt::Debug for Pending {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pending").finish_non_exhaustive()
+    }
+}
 
 impl Future for Pending {
     type Output = Result<Vec<Enqueued>, Error>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.0).poll(context).map(|answer| answer.unwrap_or(Err(Error::Stopped)))
+        Pin::new(&mut self.0).poll(context).map(|answer| answer.map_or(Err(Error::Stopped), |answer| answer.outcome))
     }
 }

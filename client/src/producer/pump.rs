@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Options;
 use super::batch::{Batch, Entry, Verdict};
+use super::relay::Relays;
 use super::session::Session;
 use crate::Error;
 use crate::net::{Backoff, Detours, Nodes};
@@ -37,6 +38,7 @@ pub(super) struct Pump {
     waiting: VecDeque<Batch>,
     sent: HashMap<u64, Batch>,
     next_id: u64,
+    relays: Relays,
     way: Way,
     /// Answers that another node gave.
     detours: Detours,
@@ -70,6 +72,7 @@ impl Pump {
             waiting: VecDeque::new(),
             sent: HashMap::new(),
             next_id: 1,
+            relays: Relays::default(),
             way: Way::Closed { until: Instant::now() },
             detours: Detours::default(),
             backoff: Backoff::default(),
@@ -80,6 +83,7 @@ impl Pump {
     pub(super) async fn run(mut self) {
         loop {
             let now = Instant::now();
+            self.relays.expire(now);
             self.expire(now);
             self.make_batches(now);
             self.open(now);
@@ -198,7 +202,7 @@ impl Pump {
                     }
                 }
                 self.backoff.reset();
-                return batch.settle(response.jobs);
+                return batch.settle(response.jobs, &mut self.relays);
             }
             Some(Outcome::Problem(problem)) => Error::Refused(Refusal::from(problem)),
             None => Error::Broken("an answer of a newer version".into()),
@@ -296,6 +300,6 @@ impl Pump {
             _ => None,
         };
         // What is in the past was seen to, or waits for something else than time.
-        sent.chain(waiting).chain(open).filter(|at| *at > now).min().unwrap_or(now + IDLE)
+        sent.chain(waiting).chain(open).chain(self.relays.wakes_at()).filter(|at| *at > now).min().unwrap_or(now + IDLE)
     }
 }

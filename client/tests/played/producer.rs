@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::fake::{Node, PATIENCE, client, within};
 use bravo_client::{Code, Error, NewJob, Producer};
+use futures_util::FutureExt;
 use tokio::task::JoinSet;
 
 fn job(number: usize) -> NewJob {
@@ -49,6 +50,24 @@ async fn what_waits_goes_as_one_message_and_batches_are_pipelined() {
         stream.accept(&batch);
     }
     all_ok(tasks).await;
+}
+
+#[tokio::test]
+async fn a_caller_that_is_not_polled_keeps_no_other_of_its_batch_waiting() {
+    let mut node = Node::start().await;
+    let producer = client(&[&node]).producer_builder().in_flight(1).build();
+    let _ahead = producer.submit(vec![job(0)]).await.unwrap();
+    let mut stream = node.enqueue_stream().await;
+    let ahead = stream.batch().await;
+    let mut calls: Vec<_> = (0..9).map(|number| Box::pin(producer.enqueue(job(number)))).collect();
+    assert!(calls.iter_mut().all(|call| call.now_or_never().is_none()));
+    stream.accept(&ahead);
+    let batch = stream.batch().await;
+    assert_eq!(batch.jobs.len(), calls.len());
+    stream.accept(&batch);
+    for (number, call) in calls.iter_mut().enumerate().rev() {
+        assert_eq!(within(call).await.unwrap().id.as_str(), number.to_string());
+    }
 }
 
 #[tokio::test]
