@@ -20,6 +20,9 @@ use tokio::time::Instant;
 const ENOUGH: usize = 7;
 /// A wait ends this long after the entry before it began.
 const WAIT: Duration = Duration::from_millis(3);
+/// Where commands come steadily, one that comes this close to that end is the last. The next one, or tokio's timer, would be later
+/// than this one is early.
+const EARLY: Duration = Duration::from_micros(500);
 /// Callers that were answered together come back closer to each other than this.
 const SPREAD: Duration = Duration::from_micros(1_200);
 /// So many waits in vain are no accident of random arrivals.
@@ -76,11 +79,12 @@ impl Company {
     /// The batch got more commands.
     pub(super) fn arrived(&mut self, now: Instant) {
         let Some(wait) = &mut self.wait else { return };
+        let early = if self.is_steady && wait.enough == ENOUGH { EARLY } else { Duration::ZERO };
         match wait.since {
             None if now >= wait.until => (self.wait, self.is_steady) = (None, false),
             None => wait.since = Some(now),
             // tokio's timer would tell up to 2 ms later.
-            Some(_) if now >= wait.until => (self.wait, self.is_steady, self.in_vain) = (None, true, 0),
+            Some(_) if now + early >= wait.until => (self.wait, self.is_steady, self.in_vain) = (None, true, 0),
             Some(since) if now >= since + SPREAD => (wait.is_spread, self.is_steady, self.in_vain) = (true, true, 0),
             Some(_) => {}
         }

@@ -121,6 +121,19 @@ fn a_command_that_comes_when_the_wait_is_over_ends_it_without_the_timer() {
 }
 
 #[test]
+fn a_steady_command_just_before_the_end_ends_a_wait_unless_many_callers_are_awaited() {
+    let ends = |is_steady, commands, before_end| {
+        let began = Instant::now();
+        let mut company = Company { is_steady, ..Company::new(began) };
+        company.answered(commands, 1, began + STEP);
+        company.arrived(began + WAIT - before_end);
+        company.until(2).is_none()
+    };
+    assert!(ends(true, 3, EARLY));
+    assert!(!ends(true, 3, EARLY + STEP) && !ends(false, 3, STEP) && !ends(true, 60, STEP));
+}
+
+#[test]
 fn after_a_large_entry_the_next_waits_for_half_of_the_callers_and_no_longer_than_usual() {
     let began = Instant::now();
     let after = |commands, queued, took| {
