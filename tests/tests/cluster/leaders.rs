@@ -1,5 +1,7 @@
 //! Leaders that are cut off or hand over.
 
+use bravo_cluster::protocol::GetStatus;
+
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -24,6 +26,20 @@ async fn a_leader_that_reaches_one_node_of_five_does_not_keep_it_from_leading_th
         assert!(Instant::now() < until, "the only node that reaches a majority never leads");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_leadership_is_handed_to_a_node_that_is_reached_only_through_another() {
+    let mut embedded = prepare_patient(3);
+    let links = UdpLinks::between(&mut embedded.configs).await.unwrap();
+    embedded.start_all().await.unwrap();
+    let ([here, cut_off, other], until) = ([0, 1, 2].map(|index| embedded.cluster(index)), soon());
+    links.cut(0, 1);
+    while here.call(cut_off.node, GetStatus).await.is_err() || !here.takes_leadership(other.node).await {
+        assert!(Instant::now() < until, "the other node passes nothing on, or takes no leadership");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    assert!(!here.takes_leadership(cut_off.node).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -88,7 +88,11 @@ impl Cluster {
     }
 
     /// Whether another node takes leaderships. It is asked first, since a handover cannot be refused or taken back.
-    pub(crate) async fn takes_leadership(&self, node: NodeId) -> bool {
+    pub async fn takes_leadership(&self, node: NodeId) -> bool {
+        // A third node would pass this question on, but not the handover. The group would then have no leader until an election.
+        if self.reachable(node).is_none() {
+            return false;
+        }
         let answer = tokio::time::timeout(OFFER_PATIENCE, self.call(node, OfferLeadership)).await;
         matches!(answer, Ok(Ok(()) | Err(CallError::Transport(TransportError::Unsupported(_)))))
     }

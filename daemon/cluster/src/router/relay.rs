@@ -40,7 +40,8 @@ impl Cluster {
         })
     }
 
-    fn reachable(&self, node: NodeId) -> Option<Arc<Peer>> {
+    /// A member that this node can talk to itself, as far as it knows.
+    pub(super) fn reachable(&self, node: NodeId) -> Option<Arc<Peer>> {
         let peer = self.transport.peer(node, &self.members.address(node)?);
         (!peer.is_cut_off()).then_some(peer)
     }
