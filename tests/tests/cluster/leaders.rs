@@ -43,6 +43,17 @@ async fn no_leadership_is_handed_to_a_node_that_is_reached_only_through_another(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_to_a_node_that_is_down_is_refused_before_the_leader_gives_up_its_group() {
+    let mut embedded = patient().await;
+    let gone = embedded.cluster(2).node;
+    embedded.stop_node(2).await;
+    let here = embedded.cluster(0);
+    enqueue(&here, 0, vec![job("q", "1")]).await;
+    let refusal = here.transfer(partition_group(0), gone, soon()).await.unwrap_err();
+    assert!(refusal.code == Code::NoLeader && refusal.detail.contains("cannot take over"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_lost_its_majority_knows_that_it_is_out_of_touch() {
     let mut embedded = patient().await;
     let leads = |index: &usize| embedded.cluster(*index).leads(META_GROUP);

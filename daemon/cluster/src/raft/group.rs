@@ -165,12 +165,12 @@ impl Group {
         self.raft.trigger().transfer_leader(node).await.map_err(unconfirmed)
     }
 
-    /// Hands leadership to a node, if this one leads.
-    pub async fn transfer(&self, to: NodeId) -> Result<(), ProposeError> {
+    /// Hands leadership to another node, if this one leads.
+    pub(crate) async fn transfer(&self, to: NodeId) -> Result<(), ProposeError> {
         if let Some(leader) = self.replica.foreign_leader() {
             return Err(ProposeError::NotLeader(leader));
         }
-        if self.replica.leader() == Some(to) { Ok(()) } else { self.hand_to(to).await }
+        self.hand_to(to).await
     }
 
     /// Puts a marker into the log; answers its index.

@@ -22,6 +22,9 @@ use crate::transport::TransportError;
 const MOVED_STAYS: Duration = Duration::from_secs(600);
 /// How long a node may take to say whether it takes leaderships.
 const OFFER_PATIENCE: Duration = Duration::from_secs(1);
+/// How long a node that somebody named is asked that. One that has just started is not reached at once.
+const SUCCESSOR_PATIENCE: Duration = Duration::from_secs(3);
+const OFFER_PAUSE: Duration = Duration::from_millis(50);
 
 impl Cluster {
     /// Answers calls on this node's replicas.
@@ -74,10 +77,18 @@ impl Cluster {
     }
 
     async fn move_leadership(&self, TransferLeadership { group, to }: TransferLeadership) -> Result<(), CallError> {
-        let here = self.known_group(group)?;
-        if to == self.node && self.leads(group) {
+        let here = self.led_group(group)?;
+        if to == self.node {
             self.moved_here.lock().insert(group, Instant::now());
             return Ok(());
+        }
+        let give_up = Instant::now() + SUCCESSOR_PATIENCE;
+        while !self.takes_leadership(to).await {
+            if Instant::now() >= give_up {
+                let detail = format!("node {to} cannot take over: it is down, stopping, or cut off from the leader");
+                return Err(Refusal::retry_after(Code::NoLeader, detail, 1_000).into());
+            }
+            tokio::time::sleep(OFFER_PAUSE).await;
         }
         Ok(here.transfer(to).await?)
     }
