@@ -162,20 +162,26 @@ fn scattered_key(number: u64) -> Key {
     Key::new(&[&[0], &blake3::hash(&number.to_be_bytes()).as_bytes()[..16]].concat())
 }
 
-/// A store is opened, and asked for 5,000 keys that it has, or has not.
+/// A store of five million rows is opened, and asked for 10,000 keys that it has, or has not.
 fn reads_after_a_start(c: &mut Criterion) {
-    let (mut group, mut replica) = (c.benchmark_group("after a start"), None);
+    const NEW: u64 = 1 << 40;
+    let mut group = c.benchmark_group("after a start");
     group.sample_size(10).sampling_mode(SamplingMode::Flat);
-    for (name, first) in [("old keys", 0), ("new keys", 1 << 40)] {
-        group.bench_function(name, |b| {
-            let replica = replica.get_or_insert_with(|| Replica::with_scattered(2_000_000, rules::NEWEST));
-            b.iter(|| {
-                let mut store = replica.store.successor();
-                store.limit_memory(16 << 20);
-                replica.base.as_ref().expect("a snapshot").file.fill(&mut store).expect("a sound snapshot");
-                (first..first + 5_000).filter_map(|number| store.get(&scattered_key(number))).count()
+    for (kind, rules) in [("no hashes", rules::REVISIONS), ("hashes", rules::KEY_HASHES)] {
+        let mut replica = None;
+        for (name, first, memory_bytes_max) in
+            [("old keys", 0, 32 << 20), ("new keys", NEW, 32 << 20), ("new keys, no filters", NEW, 0)]
+        {
+            group.bench_function(BenchmarkId::new(name, kind), |b| {
+                let replica = replica.get_or_insert_with(|| Replica::with_scattered(5_000_000, rules));
+                b.iter(|| {
+                    let mut store = replica.store.successor();
+                    store.limit_memory(memory_bytes_max);
+                    replica.base.as_ref().expect("a snapshot").file.fill(&mut store).expect("a sound snapshot");
+                    (first..first + 10_000).filter_map(|number| store.get(&scattered_key(number))).count()
+                });
             });
-        });
+        }
     }
     group.finish();
 }
@@ -248,7 +254,11 @@ fn benches(c: &mut Criterion) {
         .warm_up_time(Duration::from_millis(1))
         .measurement_time(Duration::from_millis(1));
     for rows in [1_000_000, 10_000_000] {
-        for (name, rules) in [("scattered, whole", rules::BUNDLES), ("scattered, added", rules::ADDITIONS)] {
+        for (name, rules) in [
+            ("scattered, whole", rules::BUNDLES),
+            ("scattered, added", rules::ADDITIONS),
+            ("scattered, hashed", rules::KEY_HASHES),
+        ] {
             let mut replica = None;
             group.bench_function(BenchmarkId::new(name, rows), |b| {
                 let replica = replica.get_or_insert_with(|| Replica::with_scattered(rows, rules));

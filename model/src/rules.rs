@@ -17,6 +17,7 @@
 //! | 9 | sub-workflows fail, finish and are kept in step with the workflow above; lists and what expressions read count as a command's work; the nodes' own leases are closed to projects; clean-ups wait for no backoff |
 //! | 10 | releases of unique keys are noted, and carried out later; the pieces of snapshots may have additions |
 //! | 11 | no other rows; those additions may replace and remove rows |
+//! | 12 | no other rows; pieces and additions may have the hashes of their keys |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -29,8 +30,8 @@ use crate::table;
 use crate::txn::Read;
 
 /// The first version of bravod that knows each of the rules, from 1 on.
-const VERSIONS: [&str; 11] =
-    ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"];
+const VERSIONS: [&str; 12] =
+    ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0"];
 
 /// The oldest rules that this build still applies.
 pub const OLDEST: u32 = 1;
@@ -91,6 +92,9 @@ pub const NOTED_RELEASES: u32 = 10;
 
 /// From these rules on no node goes back to a version that cannot open snapshots with revised pieces.
 pub const REVISIONS: u32 = 11;
+
+/// From these rules on no node goes back to a version that cannot open snapshots with the hashes of keys.
+pub const KEY_HASHES: u32 = 12;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

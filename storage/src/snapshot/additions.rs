@@ -102,6 +102,7 @@ impl Piece {
         &self,
         rows: &[Row<'_>],
         rows_left: Option<u64>,
+        is_hashed: bool,
         file: &mut Frames,
     ) -> Result<Grown, SnapshotError> {
         let (mut kept, mut count, mut small) = (self.added(), rows.len() as u64, Vec::new());
@@ -115,7 +116,7 @@ impl Piece {
             all.extend(rows.map(|(key, at)| (key, (at != NOWHERE).then(|| &raw[at.start as usize..at.end as usize]))));
         }
         all.extend(rows);
-        let new = file.write(&mut frame_of(all))?;
+        let new = file.write(&mut frame_of(all), is_hashed)?;
         let new = new.ok_or_else(|| file.failed(io::Error::other("an addition has no rows")))?;
         let old = std::iter::once(Self { additions: None, ..self.clone() }).chain(kept.iter().cloned()).collect();
         let hash = hash_with(self.whole_hash(), &new.hash, rows_left);

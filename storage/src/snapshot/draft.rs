@@ -13,6 +13,7 @@ use super::error::SnapshotError;
 use super::file::{self, SnapshotFile};
 use super::format;
 use super::frames::{Frames, Rows};
+use super::hashes::HashedTables;
 use super::name::SnapshotName;
 use super::piece::Piece;
 use super::record::{Bundled, Extra, Line, Record};
@@ -33,6 +34,8 @@ pub(super) struct Draft {
     frames: Frames,
     version: u32,
     meta: Arc<[u8]>,
+    /// There if frames may have hashes. Then all additions do.
+    hashed: Option<HashedTables>,
     /// In key order.
     placed: Vec<Placed>,
     /// Cold pieces behind those, which may become bundles.
@@ -56,7 +59,12 @@ enum Placed {
 impl Draft {
     pub(super) fn new(mut frames: Frames, version: u32, meta: &[u8]) -> Result<Self, SnapshotError> {
         frames.put(&format::header(version, meta))?;
-        Ok(Self { frames, version, meta: meta.into(), placed: Vec::new(), cold: Vec::new(), weight: 0 })
+        Ok(Self { frames, version, meta: meta.into(), hashed: None, placed: Vec::new(), cold: Vec::new(), weight: 0 })
+    }
+
+    /// Gives frames the hashes of their keys if its version allows, and where the snapshot before it shows a need.
+    pub(super) fn with_hashes(self, before: &[Piece]) -> Self {
+        Self { hashed: (self.version >= format::VERSION).then(|| HashedTables::among(before)), ..self }
     }
 
     /// Writes the rows with `from <= key`, and `key < to` if there is such an end.
@@ -86,7 +94,8 @@ impl Draft {
     }
 
     fn write_piece(&mut self, rows: &mut Rows) -> Result<(), SnapshotError> {
-        self.placed.extend(self.frames.write(rows)?.map(Placed::New));
+        let is_hashed = self.hashed.as_ref().zip(rows.first).is_some_and(|(tables, first)| tables.has(&first));
+        self.placed.extend(self.frames.write(rows, is_hashed)?.map(Placed::New));
         Ok(())
     }
 
@@ -102,7 +111,7 @@ impl Draft {
         }
         self.place_cold();
         self.weight += rows.iter().map(|(_, value)| weight_of(value.unwrap_or_default())).sum::<u64>();
-        self.placed.push(Placed::Grown(piece.grow(rows, rows_left, &mut self.frames)?));
+        self.placed.push(Placed::Grown(piece.grow(rows, rows_left, self.hashed.is_some(), &mut self.frames)?));
         Ok(())
     }
 
@@ -227,7 +236,7 @@ impl Draft {
         }
         let rows = members.iter().map(|member| member.rows).sum();
         let bundled = Bundled { members: members.len() as u16, files: files.into_iter().collect() };
-        Ok(self.frames.write(&mut list)?.map(|list| (Record { rows, ..list }, Extra::Bundled(bundled))))
+        Ok(self.frames.write(&mut list, false)?.map(|list| (Record { rows, ..list }, Extra::Bundled(bundled))))
     }
 
     fn write_ending(&mut self, lines: &[Line]) -> Result<(), SnapshotError> {

@@ -7,8 +7,10 @@ use std::path::Path;
 use super::error::SnapshotError;
 use super::record::{Extra, Line, Record};
 
+/// Frames may have the hashes of their keys before them.
+pub(super) const VERSION: u32 = 6;
 /// Additions may replace and remove rows.
-pub(super) const VERSION: u32 = 5;
+pub(super) const VERSION_REVISIONS: u32 = 5;
 /// Pieces may have additions.
 pub(super) const VERSION_ADDITIONS: u32 = 4;
 /// The index may have bundles.

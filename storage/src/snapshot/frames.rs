@@ -5,7 +5,8 @@ use std::io::{self, ErrorKind, Read, Write};
 use bravo_model::Key;
 
 use super::error::SnapshotError;
-use super::piece::Piece;
+use super::hashes;
+use super::piece::{self, Piece};
 use super::record::Record;
 use super::room::Room;
 use super::temp::Temp;
@@ -43,12 +44,15 @@ impl Frames {
         Ok(Self { temp, buffer: Vec::new(), bytes: 0, room, encoder })
     }
 
-    /// Takes the rows, if there are any, and writes them as a frame.
-    pub(super) fn write(&mut self, rows: &mut Rows) -> Result<Option<Record>, SnapshotError> {
+    /// Takes the rows, if there are any, and writes them as a frame, perhaps behind the hashes of their keys.
+    pub(super) fn write(&mut self, rows: &mut Rows, is_hashed: bool) -> Result<Option<Record>, SnapshotError> {
         let Some(first) = rows.first.take() else { return Ok(None) };
         let level = if rows.bytes.len() <= TINY_BYTES { ZSTD_LEVEL_TINY } else { ZSTD_LEVEL };
         let frame = self.encoder.set_compression_level(level).and_then(|()| self.encoder.compress(&rows.bytes));
-        let frame = frame.map_err(|error| self.failed(error))?;
+        let mut frame = frame.map_err(|error| self.failed(error))?;
+        if let Some(split) = is_hashed.then(|| piece::split(&rows.bytes, rows.count)).flatten() {
+            frame = [hashes::head(&first, split.iter().map(|(key, _)| *key)), frame].concat();
+        }
         rows.bytes.clear();
         let (offset, bytes, hash) = (self.bytes, frame.len() as u64, *blake3::hash(&frame).as_bytes());
         self.put(&frame)?;
@@ -93,7 +97,7 @@ impl Frames {
 /// Rows of a piece that is not full yet.
 #[derive(Default)]
 pub(super) struct Rows {
-    first: Option<Key>,
+    pub(super) first: Option<Key>,
     count: u64,
     bytes: Vec<u8>,
 }

@@ -5,6 +5,7 @@
 //!   header   magic, version, length of meta, meta, crc32c of the header
 //!   pieces   neighbouring rows, a zstd frame each: key length u8, key, value length u32, value
 //!            and additions to older pieces, in the same form; a row that is gone has the length 0xffffffff and no value
+//!            before some of these frames, the hashes of their keys
 //!   lists    of bundles, a frame each: the index lines of up to 128 neighbouring pieces
 //!   index    pieces and bundles in key order: in whose file, where, rows, first key, blake3; a bundle's members and files;
 //!            a piece's additions, and how many rows they leave if they revise it
@@ -29,6 +30,7 @@ mod error;
 mod file;
 mod format;
 mod frames;
+mod hashes;
 mod name;
 mod piece;
 mod receiver;

@@ -11,9 +11,10 @@ use super::additions::{ADDITIONS_MAX, Additions};
 use super::bundle::Bundle;
 use super::error::SnapshotError;
 use super::frames::GONE;
+use super::hashes;
 use super::record::{Added, Bundled, Extra, InFile, Line, Record};
 use super::source::{Extent, Source};
-use crate::state::{Filter, Page, Probed};
+use crate::state::{Filter, KeyHash, Page, Probed};
 
 const BUFFER_BYTES: usize = 64 << 10;
 /// The lengths of a key and a value.
@@ -32,7 +33,7 @@ pub(super) struct Piece {
     /// Without those of additions.
     pub(super) rows: u64,
     pub(super) body: Extent,
-    /// BLAKE3 of the frame.
+    /// BLAKE3 of the frame, with what goes before it.
     pub(super) hash: [u8; 32],
     /// If there is one, the frame is the list of other pieces, which have the rows.
     pub(super) bundle: Option<Arc<Bundle>>,
@@ -121,7 +122,7 @@ impl Piece {
             self.must_count(page.rows(), self.row_count())?;
             return Ok(Probed::Has(page));
         }
-        Ok(Probed::Lacks(Filter::of_bytes(rows.iter().map(|(key, _)| *key))))
+        Ok(Probed::Lacks(Filter::of_hashes(rows.iter().map(|(key, _)| KeyHash::of(key)))))
     }
 
     /// An error unless as many rows were found as its index says.
@@ -221,11 +222,11 @@ pub(super) fn keep_newest<V>(rows: &mut Vec<(&[u8], V)>) {
     });
 }
 
-fn raw_length(frame: &[u8]) -> Option<u32> {
-    zstd::zstd_safe::get_frame_content_size(frame).ok()??.try_into().ok()
+fn raw_length(body: &[u8]) -> Option<u32> {
+    zstd::zstd_safe::get_frame_content_size(hashes::behind_head(body)?).ok()??.try_into().ok()
 }
 
-fn split(raw: &[u8], rows_expected: u64) -> Option<Split<'_>> {
+pub(super) fn split(raw: &[u8], rows_expected: u64) -> Option<Split<'_>> {
     let (mut rows, mut rest) = (Vec::with_capacity((raw.len() / ROW_BYTES_MIN).min(rows_expected as usize)), raw);
     while let Some((length, row)) = rest.split_first() {
         let (key, row) = row.split_at_checked(usize::from(*length)).filter(|(key, _)| key.len() <= Key::BYTES_MAX)?;

@@ -10,7 +10,7 @@ use super::file::SnapshotFile;
 use super::format;
 use super::piece::Piece;
 use super::rows::SnapshotRows;
-use crate::state::{EngineError, Page, Probed, Saved, SavedPiece, StateStore};
+use crate::state::{EngineError, KeyHash, Page, Probed, Saved, SavedPiece, StateStore};
 
 impl SnapshotFile {
     /// Gives an empty store these rows. Tables that its memory has room for are read, the smallest first, but not their bundles. Of
@@ -103,6 +103,10 @@ impl SavedPiece for Piece {
 
     fn read(&self) -> Result<Page, EngineError> {
         self.page().map_err(|error| unreadable(&error))
+    }
+
+    fn key_hashes(&self) -> Option<Vec<KeyHash>> {
+        Self::key_hashes(self)
     }
 
     fn probe(&self, key: &Key) -> Result<Probed, EngineError> {

@@ -34,7 +34,8 @@ impl Base {
     /// That of a snapshot which leans on this one.
     fn next_version(&self) -> u32 {
         let allowed = match self.rules {
-            rules::REVISIONS.. => format::VERSION,
+            rules::KEY_HASHES.. => format::VERSION,
+            rules::REVISIONS.. => format::VERSION_REVISIONS,
             rules::ADDITIONS.. => format::VERSION_ADDITIONS,
             rules::BUNDLES.. => format::VERSION_BUNDLES,
             _ => format::VERSION_FLAT,
@@ -94,6 +95,7 @@ impl SnapshotWriter {
         }
         let version = base.map_or(format::VERSION_FLAT, Base::next_version);
         let draft = Draft::new(Frames::new(Temp::create(dir, group, name)?, room)?, version, meta)?;
+        let draft = draft.with_hashes(base.map_or(&[], |base| &base.file.pieces));
         Ok(Unfinished(Stage::Draft(name, Box::new(Pass::run(draft, frozen, base)?))))
     }
 }
@@ -115,8 +117,9 @@ impl<'a> Pass<'a> {
     pub(super) fn run(draft: Draft, frozen: &Frozen, base: Option<&Base>) -> Result<Draft, SnapshotError> {
         let old = base.map_or(&[][..], |base| &base.file.pieces);
         let may_add = base.is_some_and(|base| base.next_version() >= format::VERSION_ADDITIONS);
-        let revised =
-            base.filter(|base| base.next_version() == format::VERSION).map(|base| Revised::new(frozen, base.moment));
+        let revised = base
+            .filter(|base| base.next_version() >= format::VERSION_REVISIONS)
+            .map(|base| Revised::new(frozen, base.moment));
         let mut pass =
             Pass { draft, frozen, unwritten: old.is_empty().then_some(Key::LOWEST), may_add, revised, folded: 0 };
         pass.over(old, Key::LOWEST, None, base.map(|base| base.moment))?;

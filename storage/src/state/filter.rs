@@ -10,37 +10,46 @@ const HASHES: u32 = 6;
 /// About as many as a piece takes in additions.
 const KEYS_TO_COME: usize = 1_024;
 
+/// Of a key's bytes. Snapshots store it, so it never changes. Guessing it gains no more than asking for a key that is there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyHash(pub u32);
+
+impl KeyHash {
+    /// That of the key with these bytes.
+    pub fn of(key: &[u8]) -> Self {
+        Self(rapidhash_v3(key) as u32)
+    }
+
+    /// Over the 64 bits that a filter takes.
+    fn spread(self) -> u64 {
+        u64::from(self.0).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    }
+}
+
 /// Knows of most other keys that a page does not have them.
-///
-/// The hash has a fixed seed, so that a simulation repeats. Guessing it gains no more than asking for a key that is there.
 #[derive(Clone)]
 pub struct Filter(BloomFilter);
 
 impl Filter {
     pub(super) fn of(keys: impl ExactSizeIterator<Item = Key>) -> Self {
-        Self::of_hashes(keys.map(|key| rapidhash_v3(key.as_slice())))
+        Self::of_hashes(keys.map(|key| KeyHash::of(key.as_slice())))
     }
 
-    /// By the bytes of the keys, in any order.
-    pub(crate) fn of_bytes<'a>(keys: impl ExactSizeIterator<Item = &'a [u8]>) -> Self {
-        Self::of_hashes(keys.map(rapidhash_v3))
-    }
-
-    fn of_hashes(hashes: impl ExactSizeIterator<Item = u64>) -> Self {
+    pub(crate) fn of_hashes(hashes: impl ExactSizeIterator<Item = KeyHash>) -> Self {
         let bits = (hashes.len() + KEYS_TO_COME) * BITS_FOR_A_KEY;
         let mut filter = BloomFilter::with_num_bits(bits).seed(&0).hashes(HASHES);
         for hash in hashes {
-            filter.insert_hash(hash);
+            filter.insert_hash(hash.spread());
         }
         Self(filter)
     }
 
     pub(super) fn add(&mut self, key: &Key) {
-        self.0.insert_hash(rapidhash_v3(key.as_slice()));
+        self.0.insert_hash(KeyHash::of(key.as_slice()).spread());
     }
 
     pub(super) fn lacks(&self, key: &Key) -> bool {
-        !self.0.contains_hash(rapidhash_v3(key.as_slice()))
+        !self.0.contains_hash(KeyHash::of(key.as_slice()).spread())
     }
 
     pub(super) fn bytes(&self) -> u64 {

@@ -12,7 +12,7 @@ pub(super) type Slot = Option<Value>;
 pub(super) const ROW_OVERHEAD: u64 = 128;
 
 /// One table for each first byte of a key.
-pub(super) const TABLES: usize = 1 << u8::BITS;
+pub(crate) const TABLES: usize = 1 << u8::BITS;
 
 /// Rows of one layer with their weight.
 ///

@@ -6,7 +6,7 @@ use bravo_model::{Key, Value};
 
 use super::caches::{BlockCache, PageCache};
 use super::engine::{Engine, EngineError};
-use super::filter::Filter;
+use super::filter::{Filter, KeyHash};
 use super::options::StateOptions;
 use super::page::{Page, PageId};
 use super::page_index::PageMeta;
@@ -130,11 +130,15 @@ impl PageReader {
     pub(super) fn keys(&self, meta: &PageMeta) -> Result<Arc<PageKeys>, EngineError> {
         match self.keys_at_hand(meta) {
             Some(keys) => Ok(keys),
-            None => keys_of(meta, &self.keep_for_rows(meta, self.page_uncached(meta)?)),
+            None => self.read_keys(meta),
         }
     }
 
-    /// The same if that needs no read.
+    fn read_keys(&self, meta: &PageMeta) -> Result<Arc<PageKeys>, EngineError> {
+        keys_of(meta, &self.keep_for_rows(meta, self.page_uncached(meta)?))
+    }
+
+    /// The keys of a page, if that needs no read.
     fn keys_at_hand(&self, meta: &PageMeta) -> Option<Arc<PageKeys>> {
         if meta.is_bundle() {
             return None;
@@ -146,14 +150,31 @@ impl PageReader {
     /// Where `key` is in the page, if it still counts there.
     pub(super) fn position(&self, meta: &PageMeta, key: &Key) -> Option<usize> {
         let found = match meta.keys() {
-            Some(keys) => keys.find(key),
+            Some(keys) => keys.find(key).ok(),
             None if meta.lacks(key) => return None,
-            None => self.keys(meta).map_err(|error| self.poison(error)).ok()?.find(key),
+            None => self.find(meta, key).map_err(|error| self.poison(error)).ok()?.map(|(_, position)| position),
         };
-        found.ok().filter(|position| meta.is_live(*position))
+        found.filter(|position| meta.is_live(*position))
     }
 
-    /// The keys of a page and the place of `key` among them. If it never had that one, `in_vain` gets its filter.
+    /// The hashes that a page's piece has of its keys, if they rule this one out.
+    fn hashes_without(&self, meta: &PageMeta, key: &Key) -> Option<Vec<KeyHash>> {
+        let (piece, wanted) = (meta.piece().filter(|_| !meta.is_bundle())?, KeyHash::of(key.as_slice()));
+        // Without an early end, many are compared at once.
+        self.beside(|| piece.key_hashes()).filter(|hashes| hashes.iter().filter(|hash| **hash == wanted).count() == 0)
+    }
+
+    /// The keys of a page and the place of `key` among them, unless it never had that one.
+    pub(super) fn find(&self, meta: &PageMeta, key: &Key) -> Result<Option<(Arc<PageKeys>, usize)>, EngineError> {
+        let keys = match self.keys_at_hand(meta) {
+            Some(keys) => keys,
+            None if self.hashes_without(meta, key).is_some() => return Ok(None),
+            None => self.read_keys(meta)?,
+        };
+        Ok(keys.find(key).ok().map(|position| (keys, position)))
+    }
+
+    /// The same, and if it never had that one, `in_vain` gets its filter.
     pub(super) fn probe(
         &self,
         meta: &PageMeta,
@@ -162,14 +183,20 @@ impl PageReader {
     ) -> Result<Option<(Arc<PageKeys>, usize)>, EngineError> {
         let keys = match (self.keys_at_hand(meta), meta.piece()) {
             (Some(keys), _) => keys,
-            (None, None) => self.keys(meta)?,
-            (None, Some(piece)) => match self.beside(|| piece.probe(key))? {
-                Probed::Has(page) => keys_of(meta, &self.keep_for_rows(meta, page))?,
-                Probed::Lacks(filter) => {
-                    in_vain(filter);
-                    return Ok(None);
+            (None, None) => self.read_keys(meta)?,
+            (None, Some(piece)) => {
+                let probed = match self.hashes_without(meta, key) {
+                    Some(hashes) => Probed::Lacks(Filter::of_hashes(hashes.into_iter())),
+                    None => self.beside(|| piece.probe(key))?,
+                };
+                match probed {
+                    Probed::Has(page) => keys_of(meta, &self.keep_for_rows(meta, page))?,
+                    Probed::Lacks(filter) => {
+                        in_vain(filter);
+                        return Ok(None);
+                    }
                 }
-            },
+            }
         };
         let position = keys.find(key).inspect_err(|_| in_vain(Filter::of(keys.iter())));
         Ok(position.ok().map(|position| (keys, position)))

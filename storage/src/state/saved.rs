@@ -12,7 +12,7 @@ use bravo_model::Key;
 use super::adopt::{Adopted, Offer, WORK_MAX};
 use super::changes::Moment;
 use super::engine::EngineError;
-use super::filter::Filter;
+use super::filter::{Filter, KeyHash};
 use super::frozen::Frozen;
 use super::layer::{Layer, ROW_OVERHEAD, TABLES, weight_of};
 use super::page::Page;
@@ -64,6 +64,9 @@ pub trait SavedPiece: Send + Sync {
 
     /// Its keys and values, or a bundle's list; anything but what was written is refused.
     fn read(&self) -> Result<Page, EngineError>;
+
+    /// The hashes of all keys that it has, and of some that it had, if they can be read without its rows.
+    fn key_hashes(&self) -> Option<Vec<KeyHash>>;
 
     /// Reads it for one key.
     fn probe(&self, key: &Key) -> Result<Probed, EngineError>;

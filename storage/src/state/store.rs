@@ -200,7 +200,7 @@ impl StateStore {
         let found = if self.wants_filter(page) {
             self.reader.probe(page, key, |filter| self.pages.filter(page, filter))
         } else {
-            self.reader.keys(page).map(|keys| keys.find(key).ok().map(|position| (keys, position)))
+            self.reader.find(page, key)
         };
         found.map_err(|error| self.reader.poison(error)).ok()?
     }

@@ -5,9 +5,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use bravo_model::{Key, Value};
+use bravo_model::{Key, Read, Value};
 use bravo_storage::snapshot::{SnapshotFile, SnapshotName};
-use bravo_storage::state::{MemoryEngine, StateOptions, StateStore};
+use bravo_storage::state::{KeyHash, MemoryEngine, StateOptions, StateStore};
 
 use super::input::Input;
 
@@ -71,7 +71,8 @@ fn filled(file: &SnapshotFile, memory_bytes_max: u64) -> Option<Rows> {
         rows.push((*key, value.clone()));
         true
     });
-    read.ok().map(|()| rows)
+    rows.retain(|(key, _)| store.contains(key));
+    read.and(store.health()).ok().map(|()| rows)
 }
 
 struct Made {
@@ -84,7 +85,7 @@ struct Made {
 /// Puts any pieces into a file with sound checksums: see `storage/src/snapshot/mod.rs`.
 fn make(input: &mut Input<'_>) -> Made {
     let (version, meta) = (input.byte(), input.bytes());
-    let version = [0_u32, 1, 2, 3, 5, 1, 2, 4][usize::from(version % 8)];
+    let version = [0_u32, 1, 2, 3, 5, 6, 2, 4][usize::from(version % 8)];
     let mut header = [&b"BRAVOSNP"[..], &version.to_le_bytes(), &(meta.len() as u32).to_le_bytes(), meta].concat();
     let mut is_honest = !input.damage(&mut header) && version != 0;
     header.extend(crc32c::crc32c(&header).to_le_bytes());
@@ -98,7 +99,8 @@ fn make(input: &mut Input<'_>) -> Made {
             rows.push((Key::new(key), Value::copy_from_slice(value)));
         }
         is_honest &= !input.damage(&mut plain);
-        let mut frame = zstd::bulk::compress(&plain, 1).unwrap();
+        let mut frame = if version == 6 { hashes(&rows[before..]) } else { Vec::new() };
+        frame.extend(zstd::bulk::compress(&plain, 1).unwrap());
         is_honest &= !input.damage(&mut frame);
         let (count, first) = ((rows.len() - before) as u64, rows[before].0.as_slice().to_vec());
         places.push((None, bytes.len() as u64, frame.len() as u64, count, first, blake3::hash(&frame).into()));
@@ -111,7 +113,7 @@ fn make(input: &mut Input<'_>) -> Made {
         // The last piece that begins in a table may have rows of the next, and is in no bundle.
         lines.push(match usize::from(input.byte() % 4).min(table - 1) {
             0 => (places.remove(0), Extra::Nothing),
-            1 if version == 5 => revised(places.remove(0), input, (&mut bytes, &mut rows, &mut is_honest)),
+            1 if version >= 5 => revised(places.remove(0), input, (&mut bytes, &mut rows, &mut is_honest)),
             count @ ..3 if version >= 4 => {
                 let own = places.remove(0);
                 let hash = blake3::hash(&own.5).into();
@@ -143,6 +145,14 @@ fn make(input: &mut Input<'_>) -> Made {
 
 fn row(key: &[u8], value: &[u8]) -> Vec<u8> {
     [&[key.len() as u8], key, &(value.len() as u32).to_le_bytes(), value].concat()
+}
+
+/// What goes before a frame with these rows: see `storage/src/snapshot/hashes.rs`.
+fn hashes(rows: &[(Key, Value)]) -> Vec<u8> {
+    let hashes: Vec<_> = rows.iter().flat_map(|(key, _)| KeyHash::of(key.as_slice()).0.to_le_bytes()).collect();
+    let checksum = crc32c::crc32c(&[rows[0].0.as_slice(), &hashes].concat());
+    let [magic, length, checksum] = [0x184D_2A50, hashes.len() as u32 + 4, checksum].map(u32::to_le_bytes);
+    [&magic[..], &length, &hashes, &checksum].concat()
 }
 
 /// Adds a frame to the file that replaces or removes the first row of a piece, and gives their line of the index.

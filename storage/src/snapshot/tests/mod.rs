@@ -4,6 +4,7 @@ mod bundles;
 mod detached;
 mod files;
 mod growth;
+mod hashes;
 mod node;
 mod pages;
 mod random;

@@ -176,3 +176,7 @@ pub(super) fn sent(file: &SnapshotFile) -> SnapshotFile {
 pub(super) fn revised_of(file: &SnapshotFile) -> usize {
     file.pieces.iter().filter_map(piece::Piece::rows_left).count()
 }
+
+pub(super) fn hashed_of(file: &SnapshotFile) -> usize {
+    file.pieces.iter().filter_map(piece::Piece::key_hashes).count()
+}

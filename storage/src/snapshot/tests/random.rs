@@ -86,7 +86,7 @@ fn a_store_that_is_written_everywhere_and_its_snapshots_answer_like_a_plain_map(
             altered_max: [1, 20, 300][seed as usize % 3],
         };
         both.add(30_000);
-        let (mut most, mut revised, raised_at) = (0, 0, both.rng.random_range(0..20));
+        let (mut most, mut revised, mut hashed, raised_at) = (0, 0, 0, both.rng.random_range(0..20));
         for round in 0..40 {
             both.node.rules = if round < raised_at { rules::ADDITIONS } else { rules::NEWEST };
             both.go_on();
@@ -102,7 +102,7 @@ fn a_store_that_is_written_everywhere_and_its_snapshots_answer_like_a_plain_map(
             if both.rng.random_ratio(7, 8) {
                 let file = both.node.finish(begun);
                 most = file.pieces.iter().map(|piece| piece.added().len()).fold(most, usize::max);
-                revised += revised_of(&file);
+                (revised, hashed) = (revised + revised_of(&file), hashed + hashed_of(&file));
                 assert!(rows_of(&sent(&file)) == then, "seed {seed}, round {round}");
             }
             assert!(detached.is_none_or(|view| all(&view) == then), "seed {seed}, round {round}");
@@ -111,7 +111,7 @@ fn a_store_that_is_written_everywhere_and_its_snapshots_answer_like_a_plain_map(
                 both.node.restart();
             }
         }
-        assert!(most > 1 && revised > 0, "too little in seed {seed}");
+        assert!(most > 1 && revised > 0 && hashed > 0, "too little in seed {seed}");
         assert!(all(&both.node.store) == all(&both.plain), "seed {seed}");
         both.plain.keys().for_each(|key| both.node.store.delete(key));
         both.node.settle();
