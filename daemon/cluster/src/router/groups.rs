@@ -84,6 +84,7 @@ impl Cluster {
         }
         let give_up = Instant::now() + SUCCESSOR_PATIENCE;
         while !self.takes_leadership(to).await {
+            self.led_group(group)?;
             if Instant::now() >= give_up {
                 let detail = format!("node {to} cannot take over: it is down, stopping, or cut off from the leader");
                 return Err(Refusal::retry_after(Code::NoLeader, detail, 1_000).into());
