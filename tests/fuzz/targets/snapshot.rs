@@ -99,7 +99,7 @@ fn make(input: &mut Input<'_>) -> Made {
             rows.push((Key::new(key), Value::copy_from_slice(value)));
         }
         is_honest &= !input.damage(&mut plain);
-        let mut frame = if version == 6 { hashes(&rows[before..]) } else { Vec::new() };
+        let mut frame = hashes(version, &rows[before..]);
         frame.extend(zstd::bulk::compress(&plain, 1).unwrap());
         is_honest &= !input.damage(&mut frame);
         let (count, first) = ((rows.len() - before) as u64, rows[before].0.as_slice().to_vec());
@@ -113,7 +113,7 @@ fn make(input: &mut Input<'_>) -> Made {
         // The last piece that begins in a table may have rows of the next, and is in no bundle.
         lines.push(match usize::from(input.byte() % 4).min(table - 1) {
             0 => (places.remove(0), Extra::Nothing),
-            1 if version >= 5 => revised(places.remove(0), input, (&mut bytes, &mut rows, &mut is_honest)),
+            1 if version >= 5 => revised(places.remove(0), version, input, (&mut bytes, &mut rows, &mut is_honest)),
             count @ ..3 if version >= 4 => {
                 let own = places.remove(0);
                 let hash = blake3::hash(&own.5).into();
@@ -148,7 +148,10 @@ fn row(key: &[u8], value: &[u8]) -> Vec<u8> {
 }
 
 /// What goes before a frame with these rows: see `storage/src/snapshot/hashes.rs`.
-fn hashes(rows: &[(Key, Value)]) -> Vec<u8> {
+fn hashes(version: u32, rows: &[(Key, Value)]) -> Vec<u8> {
+    if version < 6 {
+        return Vec::new();
+    }
     let hashes: Vec<_> = rows.iter().flat_map(|(key, _)| KeyHash::of(key.as_slice()).0.to_le_bytes()).collect();
     let checksum = crc32c::crc32c(&[rows[0].0.as_slice(), &hashes].concat());
     let [magic, length, checksum] = [0x184D_2A50, hashes.len() as u32 + 4, checksum].map(u32::to_le_bytes);
@@ -158,6 +161,7 @@ fn hashes(rows: &[(Key, Value)]) -> Vec<u8> {
 /// Adds a frame to the file that replaces or removes the first row of a piece, and gives their line of the index.
 fn revised(
     own: Place,
+    version: u32,
     input: &mut Input<'_>,
     (file, rows, is_honest): (&mut Vec<u8>, &mut Rows, &mut bool),
 ) -> (Place, Extra) {
@@ -166,7 +170,7 @@ fn revised(
     rows.retain(|row| row.0 != key || !is_gone);
     rows.iter_mut().filter(|row| row.0 == key).for_each(|row| row.1 = Value::copy_from_slice(value));
     *is_honest &= !input.damage(&mut plain);
-    let frame = zstd::bulk::compress(&plain, 1).unwrap();
+    let frame = [hashes(version, &[(key, Value::new())]), zstd::bulk::compress(&plain, 1).unwrap()].concat();
     let place = (None, file.len() as u64, frame.len() as u64, 1, own.4.clone(), blake3::hash(&frame).into());
     file.extend(frame);
     let extra = Extra::Revised(blake3::hash(&own.5).into(), vec![place], own.3 - u64::from(is_gone));
