@@ -1,11 +1,11 @@
-//! What the machine takes for a replicated write at 1,000 jobs/s, with none of Bravo: a floor under its latency and CPU time.
+//! What the machine takes for a replicated write at 1,000 jobs/s, with none of Bravo.
 //!
-//! The leader sends jobs to one follower, both write and sync them, and the producer is answered. A worker gets the jobs of the
-//! write before, and acknowledges them. There is no third node, encryption, encoding or state. Each part is a thread with a
-//! socket on loopback, and the files are in `TMPDIR`.
+//! The leader sends jobs to one follower, both write and sync them, and the producer is answered. A worker then gets them, and its
+//! acks are read with the next write. There is no third node, encryption, encoding or state. Each part is a thread with a socket on
+//! loopback. The files are in `TMPDIR`, which must be on the disk that is to be measured.
 
 use std::fs::File;
-use std::io::{Read, Result, Write};
+use std::io::{ErrorKind, Read, Result, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
 use std::thread::{scope, sleep};
@@ -15,6 +15,7 @@ const JOBS: usize = 6_000;
 const JOB_BYTES: usize = 256;
 const APART: Duration = Duration::from_millis(1);
 const ROUNDS: usize = 5;
+const FIGURES: [&str; 4] = ["jobs in a write", "enqueue, p50 ms", "p99 ms", "CPU-s of both nodes per 100,000"];
 
 fn connected() -> Result<(TcpStream, TcpStream)> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
@@ -54,36 +55,44 @@ fn cpu_seconds() -> Result<f64> {
     Ok(nanos / 1e9)
 }
 
-/// Does something with what comes, and answers with a byte, until the other side has gone.
+/// Whole jobs: all that have come, and at least so many.
+fn receive<'a>(socket: &mut TcpStream, buffer: &'a mut [u8], jobs_min: usize) -> Result<&'a [u8]> {
+    let mut bytes = 0;
+    while bytes < jobs_min * JOB_BYTES || !bytes.is_multiple_of(JOB_BYTES) {
+        bytes += Some(socket.read(&mut buffer[bytes..])?).filter(|read| *read > 0).ok_or(ErrorKind::UnexpectedEof)?;
+    }
+    Ok(&buffer[..bytes])
+}
+
+/// Does something with all jobs, and answers with a byte for each.
 fn serve(mut socket: TcpStream, mut work: impl FnMut(&[u8]) -> Result<()>) -> Result<f64> {
-    let mut buffer = vec![0; JOBS * JOB_BYTES];
-    while let Ok(read @ 1..) = socket.read(&mut buffer) {
-        work(&buffer[..read])?;
-        socket.write_all(&[1])?;
+    let (mut buffer, mut done) = (vec![0; JOBS * JOB_BYTES], 0);
+    while done < JOBS {
+        let jobs = receive(&mut socket, &mut buffer, 1)?;
+        work(jobs)?;
+        socket.write_all(&jobs[..jobs.len() / JOB_BYTES])?;
+        done += jobs.len() / JOB_BYTES;
     }
     cpu_seconds()
 }
 
-/// Waits for at least `together` jobs before each write.
-fn lead(together: usize, mut log: Log, [mut producer, mut follower, mut worker]: [TcpStream; 3]) -> Result<f64> {
-    let (mut buffer, mut done, mut is_acked) = (vec![0; JOBS * JOB_BYTES], 0, true);
+/// Waits for at least `together` jobs before each write. Answers its CPU time, and how many writes there were.
+fn lead(together: usize, mut log: Log, [mut producer, mut follower, mut worker]: [TcpStream; 3]) -> Result<(f64, u32)> {
+    let (mut buffer, mut acks) = (vec![0; JOBS * JOB_BYTES], Vec::new());
+    let (mut done, mut writes) = (0, 0);
     while done < JOBS {
-        let mut read = 0;
-        while read < together.min(JOBS - done) * JOB_BYTES || !read.is_multiple_of(JOB_BYTES) {
-            read += producer.read(&mut buffer[read..])?;
-        }
-        if !std::mem::take(&mut is_acked) {
-            worker.read_exact(&mut [0])?;
-        }
-        follower.write_all(&buffer[..read])?;
-        log.append(&buffer[..read])?;
-        follower.read_exact(&mut [0])?;
-        producer.write_all(&buffer[..read / JOB_BYTES])?;
-        worker.write_all(&buffer[..read])?;
-        done += read / JOB_BYTES;
+        let jobs = receive(&mut producer, &mut buffer, together.min(JOBS - done))?;
+        worker.read_exact(&mut acks)?;
+        follower.write_all(jobs)?;
+        log.append(jobs)?;
+        acks.resize(jobs.len() / JOB_BYTES, 0);
+        follower.read_exact(&mut acks)?;
+        producer.write_all(&acks)?;
+        worker.write_all(jobs)?;
+        (done, writes) = (done + acks.len(), writes + 1);
     }
-    worker.read_exact(&mut [0])?;
-    cpu_seconds()
+    worker.read_exact(&mut acks)?;
+    Ok((cpu_seconds()?, writes))
 }
 
 /// When each job was sent.
@@ -97,9 +106,9 @@ fn produce(mut leader: &TcpStream) -> Result<Vec<Instant>> {
     (0..JOBS).map(send).collect()
 }
 
-/// An enqueue's p50 and p99 in ms, and the CPU-s of both nodes for 100,000 jobs.
-#[expect(clippy::unwrap_used, reason = "a thread's panic ends the bench")]
-fn measure(together: usize) -> Result<[f64; 3]> {
+/// The [`FIGURES`] of one round.
+#[expect(clippy::unwrap_used, reason = "a thread's panic ends the program")]
+fn measure(together: usize) -> Result<[f64; 4]> {
     let ((producer, calls), (to_follower, follower), (to_worker, worker)) = (connected()?, connected()?, connected()?);
     let (own, mut copy) = (Log::new()?, Log::new()?);
     scope(|threads| {
@@ -112,18 +121,18 @@ fn measure(together: usize) -> Result<[f64; 3]> {
         let mut waits: Vec<_> = sent.join().unwrap()?.into_iter().zip(answered).map(|(from, to)| to - from).collect();
         waits.sort();
         let ms = |percent: usize| waits[JOBS * percent / 100].as_secs_f64() * 1e3;
-        Ok([ms(50), ms(99), (leader.join().unwrap()? + follower.join().unwrap()?) * 1e5 / JOBS as f64])
+        let ((leading, writes), following) = (leader.join().unwrap()?, follower.join().unwrap()?);
+        Ok([JOBS as f64 / f64::from(writes), ms(50), ms(99), (leading + following) * 1e5 / JOBS as f64])
     })
 }
 
 fn main() -> Result<()> {
     for together in 1..=3 {
         let mut rounds = (0..ROUNDS).map(|_| measure(together)).collect::<Result<Vec<_>>>()?;
-        print!("{together} jobs in a write:");
-        for (figure, name) in ["p50 ms", "p99 ms", "CPU-s per 100,000"].into_iter().enumerate() {
+        for (figure, name) in FIGURES.into_iter().enumerate() {
             rounds.sort_by(|one, other| one[figure].total_cmp(&other[figure]));
             let [least, median, most] = [0, ROUNDS / 2, ROUNDS - 1].map(|round| rounds[round][figure]);
-            print!("  {name} {median:.2} ({least:.2} to {most:.2})");
+            println!("{name}: {median:.2} ({least:.2} to {most:.2})");
         }
         println!();
     }
