@@ -18,10 +18,8 @@ use tokio::time::Instant;
 
 /// A batch of this many commands does not wait for more, unless more than twice as many were under way.
 const ENOUGH: usize = 7;
-/// A wait ends this long after the entry before it began.
-const WAIT: Duration = Duration::from_millis(3);
-/// Where commands come steadily, one that comes this close to that end is the last. The next one, or tokio's timer, would be later
-/// than this one is early.
+/// Where commands come steadily, one that comes this close to a wait's end is the last. The next one, or tokio's timer, would be
+/// later than this one is early.
 const EARLY: Duration = Duration::from_micros(500);
 /// Callers that were answered together come back closer to each other than this.
 const SPREAD: Duration = Duration::from_micros(1_200);
@@ -32,6 +30,8 @@ const COUNTED_FOR: Duration = Duration::from_millis(500);
 
 /// What one group's proposer knows of how its commands arrive.
 pub(super) struct Company {
+    /// A wait ends this long after the entry before it began.
+    wait_max: Duration,
     entry_began: Instant,
     wait: Option<Wait>,
     /// Commands arrive whether or not earlier ones are answered.
@@ -52,8 +52,8 @@ struct Wait {
 }
 
 impl Company {
-    pub(super) fn new(now: Instant) -> Self {
-        Self { entry_began: now, wait: None, is_steady: false, in_vain: 0, callers: None }
+    pub(super) fn new(wait_max: Duration, now: Instant) -> Self {
+        Self { wait_max, entry_began: now, wait: None, is_steady: false, in_vain: 0, callers: None }
     }
 
     /// Until when a batch of so many commands waits, if it does.
@@ -68,7 +68,7 @@ impl Company {
 
     /// No entry is under way any more. The last one had so many commands, and so many have queued up.
     pub(super) fn answered(&mut self, commands: usize, queued: usize, now: Instant) {
-        let until = self.entry_began + WAIT;
+        let until = self.entry_began + self.wait_max;
         let enough = ENOUGH.max((commands + queued) / 2);
         if now < until && (queued > 0 || self.is_steady || enough > ENOUGH) {
             let enough = self.callers.filter(|(_, at)| now < *at + COUNTED_FOR).map_or(enough, |(callers, _)| callers);

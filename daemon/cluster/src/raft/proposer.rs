@@ -62,24 +62,14 @@ pub struct ProposerOptions {
     pub batch_commands_max: usize,
     /// Bytes of one entry.
     pub batch_bytes_max: usize,
+    /// How long after an entry a small one may wait for more commands.
+    pub batch_wait: Duration,
     /// Entries in flight.
     pub inflight_max: usize,
     /// Commands that may wait.
     pub waiting_max: usize,
     /// Their bytes.
     pub waiting_bytes_max: usize,
-}
-
-impl Default for ProposerOptions {
-    fn default() -> Self {
-        Self {
-            batch_commands_max: 1_024,
-            batch_bytes_max: 4 << 20,
-            inflight_max: 2,
-            waiting_max: 8_192,
-            waiting_bytes_max: 64 << 20,
-        }
-    }
 }
 
 /// A batch of this many commands need not wait for the entry before it.
@@ -168,7 +158,7 @@ async fn run(
     let mut inflight = FuturesOrdered::new();
     let mut waiting: VecDeque<Vec<ReplySender>> = VecDeque::new();
     let mut arrived: Vec<Proposal> = Vec::new();
-    let mut company = Company::new(Instant::now());
+    let mut company = Company::new(options.batch_wait, Instant::now());
     let mut looks = tokio::time::interval(QUORUM_SILENCE_MAX / 5);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let is_cut_off = || quorum_silence(&raft, &replica).is_some_and(|silence| silence > QUORUM_SILENCE_MAX);

@@ -92,6 +92,7 @@ fn proposer_options(config: &Config) -> ProposerOptions {
     ProposerOptions {
         batch_commands_max: config.raft.batch_jobs_max as usize,
         batch_bytes_max: config.raft.batch_bytes_max as usize,
+        batch_wait: Duration::from_micros(config.raft.batch_wait_us.into()),
         inflight_max: config.raft.inflight_batches_max as usize,
         waiting_max: config.raft.queued_commands_max as usize,
         waiting_bytes_max: config.raft.queued_bytes_max as usize,

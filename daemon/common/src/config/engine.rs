@@ -24,6 +24,9 @@ section! {
         batch_jobs_max: u32 = 4_096, int(1, 65_536);
         /// Bytes that one log entry may carry. A single call with more goes alone.
         batch_bytes_max: u64 = 4 * MIB, int(64 * KIB, 16 * MIB);
+        /// Microseconds after one log entry for which a small one may wait for more commands; 0 for no wait. Less
+        /// answers a steady trickle of calls sooner, for more CPU time. A lone caller does not wait.
+        batch_wait_us: u32 = 3_000, int(0, 4_000);
         /// Log entries of one partition that may be on their way at a time.
         inflight_batches_max: u32 = 2, int(1, 256);
         /// Commands that may wait for the next entry of one partition. Further ones are refused with

@@ -3,6 +3,7 @@ use rand::{Rng, SeedableRng};
 
 use super::*;
 
+const WAIT: Duration = Duration::from_millis(3);
 const STEP: Duration = Duration::from_micros(100);
 const STEPS_PER_SECOND: usize = 10_000;
 /// Steps from an entry's begin to its answers.
@@ -26,8 +27,12 @@ struct Second {
 
 impl Proposer {
     fn new() -> Self {
+        Self::waiting(WAIT)
+    }
+
+    fn waiting(wait_max: Duration) -> Self {
         let now = Instant::now();
-        Self { company: Company::new(now), now }
+        Self { company: Company::new(wait_max, now), now }
     }
 
     /// So many callers begin one after the other, and each awaits its answers.
@@ -105,9 +110,17 @@ fn steady_arrivals_are_gathered_also_after_a_time_of_few_callers() {
 }
 
 #[test]
+fn a_shorter_wait_makes_more_entries_and_none_never_needs_the_timer() {
+    let seconds = [0, 2_000, 3_000, 4_000].map(|us| Proposer::waiting(Duration::from_micros(us)).with_rate(1_500));
+    assert!(seconds.is_sorted_by(|shorter, longer| shorter.entries > longer.entries), "{seconds:?}");
+    assert_eq!(seconds[0].waits_ran_out, 0);
+    assert_eq!(Proposer::waiting(Duration::ZERO).with_callers(40).waits_ran_out, 0);
+}
+
+#[test]
 fn a_command_that_comes_when_the_wait_is_over_ends_it_without_the_timer() {
     let began = Instant::now();
-    let mut company = Company::new(began);
+    let mut company = Company::new(WAIT, began);
     company.answered(1, 1, began + WAIT - 2 * STEP);
     company.arrived(began + WAIT - STEP);
     assert_eq!(company.until(2), Some(began + WAIT));
@@ -124,7 +137,7 @@ fn a_command_that_comes_when_the_wait_is_over_ends_it_without_the_timer() {
 fn a_steady_command_just_before_the_end_ends_a_wait_unless_many_callers_are_awaited() {
     let ends = |is_steady, commands, before_end| {
         let began = Instant::now();
-        let mut company = Company { is_steady, ..Company::new(began) };
+        let mut company = Company { is_steady, ..Company::new(WAIT, began) };
         company.answered(commands, 1, began + STEP);
         company.arrived(began + WAIT - before_end);
         company.until(2).is_none()
@@ -137,7 +150,7 @@ fn a_steady_command_just_before_the_end_ends_a_wait_unless_many_callers_are_awai
 fn after_a_large_entry_the_next_waits_for_half_of_the_callers_and_no_longer_than_usual() {
     let began = Instant::now();
     let after = |commands, queued, took| {
-        let mut company = Company::new(began);
+        let mut company = Company::new(WAIT, began);
         company.answered(commands, queued, began + took);
         company
     };
