@@ -151,3 +151,16 @@ fn raft_config(config: &Config) -> anyhow::Result<openraft::Config> {
     };
     Ok(built.validate()?)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_entry_waits_three_milliseconds_or_as_configured() {
+        let mut config = Config::default();
+        assert_eq!(proposer_options(&config).batch_wait, Duration::from_millis(3));
+        config.raft.batch_wait_us = 250;
+        assert_eq!(proposer_options(&config).batch_wait, Duration::from_micros(250));
+    }
+}
