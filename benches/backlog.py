@@ -4,6 +4,7 @@ python3 benches/backlog.py FOLDER_OF_PROGRAMS [--jobs N] [--nodes N] [--rounds N
 """
 
 import argparse
+import json
 import statistics
 import threading
 import time
@@ -47,6 +48,17 @@ def fill(cluster: Cluster, jobs: int) -> float:
     return time.monotonic() - began
 
 
+def digests(cluster: Cluster, jobs: int) -> str:
+    """Compares the replicas while so many jobs are added."""
+    with ThreadPoolExecutor() as threads:
+        filling = threads.submit(fill, cluster, jobs)
+        began = time.monotonic()
+        answer = json.loads(cluster.bravo("cluster", "digest", "--output", "json", "--timeout-ms", 600_000))
+        took = time.monotonic() - began
+        fewest = min(len(partition["replicas"]) for partition in answer["partitions"])
+        return f"digests of {fewest} replicas take {took:.1f} s, and meanwhile {jobs} jobs {filling.result():.1f} s"
+
+
 def compare(title: str, few: Cluster, full: Cluster, rounds: int, *options: str) -> None:
     found = []
     for turn in range(rounds):
@@ -78,6 +90,7 @@ def main() -> None:
             compare("enqueues", few, full, args.rounds, "--mode", "enqueue", "--queue", QUEUE)
         print(f"memory {full.memory_mib()} MiB")
         print("a killed node is ready after", ", ".join(f"{full.restart_s(id):.1f} s" for id in full.urls))
+        print(f"{digests(full, args.jobs // 10)}; memory {full.memory_mib()} MiB")
         print(f"the backlog is worked off at {full.work_off():.0f} jobs/s; memory {full.memory_mib()} MiB")
         with backups(full):
             print(f"while each node takes backups, at {full.work_off():.0f} jobs/s; memory {full.memory_mib()} MiB")

@@ -159,11 +159,21 @@ impl Frozen {
         Ok(self.digest_from(&Key::LOWEST, u64::MAX)?.hash)
     }
 
+    /// The same, or none as soon as `is_needless`.
+    pub fn digest_unless(&self, is_needless: impl Fn() -> bool) -> Result<Option<[u8; 32]>, EngineError> {
+        let Digested { hash, next, .. } = self.digest_until(&Key::LOWEST, |_| is_needless())?;
+        Ok(next.is_none().then_some(hash))
+    }
+
     /// The same of the rows from `from` on, until they are `bytes` or more.
     pub fn digest_from(&self, from: &Key, bytes: u64) -> Result<Digested, EngineError> {
+        self.digest_until(from, |hashed| hashed >= bytes)
+    }
+
+    fn digest_until(&self, from: &Key, is_enough: impl Fn(u64) -> bool) -> Result<Digested, EngineError> {
         let (mut hasher, mut rows, mut next) = (blake3::Hasher::new(), Vec::new(), None);
         self.for_each_in(from, None, &mut |key, value| {
-            if hasher.count() + rows.len() as u64 >= bytes {
+            if is_enough(hasher.count() + rows.len() as u64) {
                 next = Some(*key);
                 return false;
             }

@@ -1,5 +1,6 @@
 //! Far more jobs wait than memory has room for.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use bravo_client::{Client, NewJob, proto};
@@ -10,8 +11,6 @@ use bravo_tests::process::{Options, Procs, settled_digests, short_or_long};
 const LIMIT_BYTES: u64 = 448 << 20;
 const PAYLOAD_BYTES: usize = 2_000;
 const BATCH: usize = 500;
-/// Replicas are compared when memory is full, and a digest does not take longer than a call may yet.
-const COMPARED_AT: usize = 20_000;
 const CONFIG: &str = "memory_bytes_max = 33_554_432\ncache_memory_bytes = 8_388_608\nlog_cache_bytes = 4_194_304\n\
                       log_queue_bytes_max = 16_777_216\n[raft]\nsnapshot_log_bytes_max = 16_777_216\n";
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -34,13 +33,14 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
     let client = client_of(&procs);
 
     let jobs = short_or_long(700_000, 4_000_000);
-    for first in (0..jobs).step_by(BATCH) {
-        let batch = (first..first + BATCH).map(|number| NewJob::new("backlog").bytes(payload(number)));
-        client.enqueue(batch.collect(), None).await.unwrap();
-        if first == COMPARED_AT {
-            settled_digests(&procs).await.unwrap();
+    let enqueue = async |numbers: Range<usize>| {
+        for first in numbers.step_by(BATCH) {
+            let batch = (first..first + BATCH).map(|number| NewJob::new("backlog").bytes(payload(number)));
+            client.enqueue(batch.collect(), None).await.unwrap();
         }
-    }
+    };
+    enqueue(0..jobs / 2).await;
+    tokio::join!(enqueue(jobs / 2..jobs), assert_equal_replicas(&client));
     assert_all_run(&mut procs).await;
     procs.kill_all().unwrap();
     start(&mut procs).await;
@@ -104,6 +104,22 @@ async fn unique_keys_beyond_memory_reach_a_node_that_was_away_and_hold_after_a_k
 fn client_of(procs: &Procs) -> Client {
     let urls = procs.addresses().into_iter().map(|node| format!("http://{node}"));
     urls.fold(Client::builder(), |builder, url| builder.server(url)).deadline(PATIENCE).build().unwrap()
+}
+
+/// Asks again while a replica lags, or time runs out.
+async fn assert_equal_replicas(client: &Client) {
+    let began = Instant::now();
+    loop {
+        let answer = client.digest(None).await;
+        let groups = || answer.iter().flat_map(|answer| answer.partitions.iter().chain(&answer.meta));
+        let mut pairs = groups().flat_map(|group| group.replicas.windows(2));
+        assert!(pairs.all(|pair| pair[0].digest == pair[1].digest), "{answer:?}");
+        if answer.is_ok() && groups().all(|group| group.replicas.len() == 3) {
+            return;
+        }
+        assert!(began.elapsed() < PATIENCE * 3, "{answer:?}");
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
 }
 
 async fn assert_all_run(procs: &mut Procs) {

@@ -108,6 +108,10 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
             if groups.clone().any(|group| group.replicas.windows(2).any(|pair| pair[0].digest != pair[1].digest)) {
                 return Err(Failure::No("replicas differ".into()));
             }
+            // An index that was asked for is of one group.
+            if at.is_none() && groups.clone().any(|group| group.replicas.is_empty()) {
+                return Err(Failure::Unreachable("no replica of some group gave a digest: ask again".into()));
+            }
         }
         Command::Resume => client.resume().await?,
         Command::Add { id, peer, public } => {

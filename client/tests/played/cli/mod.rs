@@ -51,6 +51,20 @@ fn send(child: &Child, signal: Signal) {
 }
 
 #[tokio::test]
+async fn digests_succeed_only_if_each_group_has_some_and_they_are_equal() {
+    let node = Node::start().await;
+    let group = |digests: &str| {
+        let replica = |(node, digest): (u64, char)| proto::ReplicaDigest { node, digest: digest.into() };
+        proto::PartitionDigest { replicas: (1..).zip(digests.chars()).map(replica).collect(), ..Default::default() }
+    };
+    for (second, more, code) in [("bb", None, 0), ("bc", None, 1), ("", None, 3), ("", Some("--at=7"), 0)] {
+        *node.shared.digests.lock() = vec![group("aaa"), group(second)];
+        let arguments: Vec<_> = ["cluster", "digest"].into_iter().chain(more).collect();
+        assert_eq!(finish(bravo(&node.url, &arguments)).await.0, code, "{second:?} {more:?}");
+    }
+}
+
+#[tokio::test]
 async fn exit_codes_tell_what_happened() {
     let node = Node::start().await;
     let (code, stdout, _) = finish(bravo(&node.url, &["job", "get", "j0-1", "--output", "json"])).await;

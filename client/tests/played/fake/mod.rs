@@ -57,6 +57,8 @@ pub(crate) struct Node {
 pub(crate) struct Shared {
     /// Public addresses that `Cluster.Get` tells.
     pub(crate) members: Mutex<Vec<String>>,
+    /// What `Cluster.Digest` tells.
+    pub(crate) digests: Mutex<Vec<proto::PartitionDigest>>,
     /// What the next unary reads answer, in order; then ok.
     pub(crate) refusals: Mutex<Vec<Status>>,
     /// States of the job that is read, in order; then it has succeeded.
@@ -351,7 +353,7 @@ impl Cluster for Service {
     }
 
     async fn digest(&self, _: Request<proto::DigestRequest>) -> Result<Response<proto::DigestResponse>, Status> {
-        Err(unused())
+        Ok(Response::new(proto::DigestResponse { partitions: self.shared.digests.lock().clone(), meta: None }))
     }
 
     async fn get_placement(

@@ -57,6 +57,10 @@ pub struct GetDigest {
     pub index: u64,
 }
 
+/// Asks whether a replica has begun that digest, so that it is worth waiting for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct HasBegunDigest(pub GetDigest);
+
 /// Moves the group's leadership, at its leader.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TransferLeadership {

@@ -156,6 +156,7 @@ calls! {
     ReadRepair => Chunk(Option<Bytes>),
     OfferLeadership => Done(()),
     HasColdChunks => Held(Vec<bool>),
+    HasBegunDigest => Waiting(bool),
 }
 
 /// Any reply, or why there is none, as it travels.
@@ -167,7 +168,7 @@ pub enum Response {
     Leased(Delivery),
     /// What the state says.
     Answer(Box<AnyAnswer>),
-    /// Whether a worker waits for the jobs there.
+    /// Whether a worker waits for the jobs there, or whether waiting is of use.
     Waiting(bool),
     /// It is done.
     Done(()),

@@ -59,7 +59,8 @@ pub(crate) fn of_request(request: &Request) -> u32 {
         | Request::AskRepair(_)
         | Request::ReadRepair(_)
         | Request::OfferLeadership(_)
-        | Request::HasColdChunks(_) => 16,
+        | Request::HasColdChunks(_)
+        | Request::HasBegunDigest(_) => 16,
         Request::QueryLeader(call) if is_new(&call.query) => 16,
         Request::QueryReplica(call) if is_new(&call.query) => 16,
         Request::Relay(relay) => of_request(&relay.request),

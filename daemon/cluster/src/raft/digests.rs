@@ -1,66 +1,122 @@
 //! Digests of a group's state: each replica makes one at the same marker in the log, and they must be equal.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bravo_storage::state::Frozen;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::group::Group;
+use super::long_view::LongView;
 
-/// Markers whose frozen state is kept.
+/// Markers whose state is kept.
 const MARKERS_KEPT: usize = 4;
-/// And for how long: a frozen state keeps rows from moving to disk, and the caller may never ask for the digest.
+/// And for how long: a view keeps rows from moving to disk, and the caller may never ask for the digest.
 const MARKERS_KEPT_FOR: Duration = Duration::from_secs(30);
+/// The same where memory is short. Whoever puts a marker asks at once.
+const LARGE_KEPT_FOR: Duration = Duration::from_secs(3);
 /// Digests that are remembered, so that others may ask for the same ones.
 const DIGESTS_KEPT: usize = 16;
+/// Each takes a thread for as long as it reads.
+const READERS_MAX: usize = 2;
 
-/// What digests are made of, and those that were made.
-#[derive(Default)]
+/// One that is made or being made; none if the state could not be read.
+type Digest = Shared<BoxFuture<'static, Option<[u8; 32]>>>;
+
+/// What digests are made of, and those that were begun.
 pub(super) struct Digests {
-    /// The state at the last markers, by log index, and since when it is kept.
-    markers: Mutex<Vec<(u64, Frozen, Instant)>>,
-    /// The last digests, by log index.
-    made: Mutex<VecDeque<(u64, [u8; 32])>>,
+    kept: Mutex<Kept>,
+    readers: Arc<Semaphore>,
+}
+
+/// Both by log index.
+#[derive(Default)]
+struct Kept {
+    /// The state at the last markers, and until when it is kept.
+    markers: Vec<(u64, LongView, Instant)>,
+    begun: VecDeque<(u64, Digest)>,
+}
+
+impl Kept {
+    fn begun(&self, index: u64) -> Option<Digest> {
+        self.begun.iter().find(|(at, _)| *at == index).map(|(_, digest)| digest.clone())
+    }
+
+    fn marker(&self, index: u64) -> Option<usize> {
+        self.markers.iter().position(|(at, ..)| *at == index)
+    }
+
+    /// Begins the digest at a marker, unless another caller has.
+    fn begin(&mut self, index: u64, turn: OwnedSemaphorePermit) -> Option<Digest> {
+        if let Some(marker) = self.marker(index) {
+            let (_, view, _) = self.markers.remove(marker);
+            if self.begun.len() == DIGESTS_KEPT {
+                self.begun.pop_front();
+            }
+            self.begun.push_back((index, read(view, turn)));
+        }
+        self.begun(index)
+    }
+}
+
+/// Goes on when its callers leave, but not when the runtime ends, which would wait for the thread.
+fn read(view: LongView, turn: OwnedSemaphorePermit) -> Digest {
+    let (done, digest) = oneshot::channel();
+    tokio::task::spawn_blocking(move || {
+        let made = view.read(|rows| rows.digest_unless(|| done.is_closed()));
+        drop(turn);
+        let _ = done.send(made.ok().flatten());
+    });
+    tokio::spawn(digest).map(|made| made.ok()?.ok()?).boxed().shared()
+}
+
+impl Default for Digests {
+    fn default() -> Self {
+        Self { kept: Mutex::default(), readers: Arc::new(Semaphore::new(READERS_MAX)) }
+    }
 }
 
 impl Digests {
     /// Keeps the state at a marker.
-    pub(super) fn keep(&self, index: u64, frozen: Frozen) {
-        let mut markers = self.markers.lock();
+    pub(super) fn keep(&self, index: u64, view: LongView) {
+        let until = Instant::now() + if view.is_beyond_memory() { LARGE_KEPT_FOR } else { MARKERS_KEPT_FOR };
+        let markers = &mut self.kept.lock().markers;
         if markers.len() == MARKERS_KEPT {
             markers.remove(0);
         }
-        markers.push((index, frozen, Instant::now()));
+        markers.push((index, view, until));
     }
 
     /// Lets go of states for which nobody asked.
     pub(super) fn expire(&self) {
-        self.markers.lock().retain(|(.., since)| since.elapsed() < MARKERS_KEPT_FOR);
+        self.kept.lock().markers.retain(|(.., until)| Instant::now() < *until);
     }
 
     async fn at(&self, index: u64) -> Option<[u8; 32]> {
-        let frozen = self.markers.lock().iter().find(|(at, ..)| *at == index).map(|(_, frozen, _)| frozen.clone());
-        let Some(frozen) = frozen else {
-            return self.made.lock().iter().find(|(at, _)| *at == index).map(|(_, digest)| *digest);
+        let is_to_begin = self.kept.lock().marker(index).is_some();
+        let digest = if is_to_begin {
+            let turn = self.readers.clone().acquire_owned().await.ok()?;
+            self.kept.lock().begin(index, turn)?
+        } else {
+            self.kept.lock().begun(index)?
         };
-        let digest = tokio::task::spawn_blocking(move || frozen.digest()).await.ok()?.ok()?;
-        {
-            let mut made = self.made.lock();
-            made.push_back((index, digest));
-            if made.len() > DIGESTS_KEPT {
-                made.pop_front();
-            }
-        }
-        self.markers.lock().retain(|(at, ..)| *at != index);
-        Some(digest)
+        digest.await
     }
 }
 
 impl Group {
-    /// The digest of this replica's state at a marker, once it is applied here; none if it is too long ago.
+    /// The digest of this replica's state at a marker, once it is applied here. None if that is too long ago, or if other digests
+    /// keep it waiting for too long.
     pub async fn digest(&self, index: u64) -> Option<[u8; 32]> {
         tokio::time::timeout(MARKERS_KEPT_FOR, self.replica.wait_applied(index)).await.ok()?;
         self.replica.digests.at(index).await
+    }
+
+    /// Whether that digest is being made, or was.
+    pub fn has_begun_digest(&self, index: u64) -> bool {
+        self.replica.digests.kept.lock().begun(index).is_some()
     }
 }

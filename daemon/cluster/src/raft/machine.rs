@@ -227,8 +227,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let answer = match entry.payload {
                 EntryPayload::Blank => Applied(Vec::new()),
                 EntryPayload::Normal(batch) if batch.is_marker() => {
-                    let frozen = self.replica.state.write().freeze();
-                    self.replica.digests.keep(log_id.index, frozen);
+                    self.replica.digests.keep(log_id.index, LongView::of(&self.replica, &self.newest));
                     Applied(Vec::new())
                 }
                 EntryPayload::Normal(batch) => self.apply_batch(log_id.index, &batch)?,

@@ -11,8 +11,8 @@ use super::Cluster;
 use super::calls::CallError;
 use super::leaders::no_group;
 use crate::protocol::{
-    AddMember, GetDigest, GetStatus, NodeStatus, OfferLeadership, Propose, PutMarker, QueryLeader, QueryReplica,
-    RemoveMember, TransferLeadership,
+    AddMember, GetDigest, GetStatus, HasBegunDigest, NodeStatus, OfferLeadership, Propose, PutMarker, QueryLeader,
+    QueryReplica, RemoveMember, TransferLeadership,
 };
 use crate::query;
 use crate::raft::group::Group;
@@ -48,6 +48,9 @@ impl Cluster {
         self.answer(self, async |cluster: Arc<Self>, _, GetDigest { group, index }| {
             let digest = cluster.known_group(group)?.digest(index).await;
             digest.ok_or_else(|| CallError::Unknown(format!("no marker at index {index}")))
+        });
+        self.answer(self, async |cluster: Arc<Self>, _, HasBegunDigest(GetDigest { group, index })| {
+            Ok(cluster.known_group(group)?.has_begun_digest(index))
         });
         self.answer(self, async |cluster: Arc<Self>, _, call: TransferLeadership| cluster.move_leadership(call).await);
         self.answer(self, async |cluster: Arc<Self>, _, OfferLeadership| {

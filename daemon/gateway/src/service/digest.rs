@@ -4,16 +4,31 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bravo_api::proto;
-use bravo_cluster::protocol::GetDigest;
+use bravo_cluster::protocol::{GetDigest, HasBegunDigest};
 use bravo_common::ids::{GroupId, META_GROUP};
 use bravo_model::{Code, Refusal};
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
+use tokio::time::{sleep, sleep_until, timeout};
 
 use crate::app::App;
 use crate::call::Call;
 
-/// Longest wait for one replica.
+/// Longest wait for a replica that does not say that it reads its state.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// How often it is asked that within this time.
+const ASKS: u32 = 40;
+/// The answer is given so long before the caller stops waiting.
+const MARGIN: Duration = Duration::from_millis(100);
+
+/// What comes of asking a replica.
+#[derive(Debug, PartialEq, Eq)]
+enum Outcome {
+    Made([u8; 32]),
+    /// It is down, lags, or has no such marker.
+    Absent,
+    /// The caller's time was over first.
+    StillReading,
+}
 
 /// Asks all replicas that can be reached; at `at`, where that is still to be had, else at a marker
 /// that is put into each group's log now.
@@ -36,14 +51,93 @@ async fn one(app: &Arc<App>, call: &Call, group: GroupId, at: Option<u64>) -> Re
         Some(index) => index,
         None => app.cluster.mark(group, call.deadline).await?,
     };
-    let margin = Duration::from_millis(100);
-    let until = (Instant::now() + PATIENCE).min(call.deadline.checked_sub(margin).unwrap_or(call.deadline));
-    let asks = app.cluster.members().into_keys().map(|node| async move {
-        let ask = app.cluster.call(node, GetDigest { group, index });
-        let digest = tokio::time::timeout_at(until.into(), ask).await.ok()?.ok()?;
-        Some(proto::ReplicaDigest { node, digest: blake3::Hash::from_bytes(digest).to_hex().to_string() })
-    });
-    let replicas = join_all(asks).await.into_iter().flatten().collect();
+    let end = call.deadline.checked_sub(MARGIN).unwrap_or(call.deadline);
     let partition = if group == META_GROUP { 0 } else { group - 1 };
+    let asks = app.cluster.members().into_keys().map(|node| async move {
+        let digest = async { app.cluster.call(node, GetDigest { group, index }).await.ok() };
+        let is_reading = || async move {
+            app.cluster.call(node, HasBegunDigest(GetDigest { group, index })).await.unwrap_or(false)
+        };
+        match outcome(digest, is_reading, PATIENCE, end).await {
+            Outcome::Made(digest) => {
+                Ok(Some(proto::ReplicaDigest { node, digest: blake3::Hash::from_bytes(digest).to_hex().to_string() }))
+            }
+            Outcome::Absent => Ok(None),
+            Outcome::StillReading => {
+                let name = if group == META_GROUP { "the meta group".into() } else { format!("partition {partition}") };
+                let detail = format!(
+                    "node {node} is still reading {name}: allow the call more time, or ask later for the digests at index {index}"
+                );
+                Err(Refusal::retry_after(Code::DeadlineExceeded, detail, PATIENCE.as_millis() as u64))
+            }
+        }
+    });
+    let replicas = try_join_all(asks).await?.into_iter().flatten().collect();
     Ok(proto::PartitionDigest { partition, index, replicas })
+}
+
+/// Waits until `end` for a replica that reads, and with `patience` for any other.
+async fn outcome<F: Future<Output = bool>>(
+    digest: impl Future<Output = Option<[u8; 32]>>,
+    is_reading: impl Fn() -> F,
+    patience: Duration,
+    end: Instant,
+) -> Outcome {
+    let mut at_end = Outcome::Absent;
+    let sign_of_life = || async {
+        loop {
+            sleep(patience / ASKS).await;
+            if is_reading().await {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        digest = digest => digest.map_or(Outcome::Absent, Outcome::Made),
+        () = async {
+            while timeout(patience, sign_of_life()).await.is_ok() {
+                at_end = Outcome::StillReading;
+            }
+        } => Outcome::Absent,
+        () = sleep_until(end.into()) => at_end,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::future::{pending, ready};
+
+    use super::*;
+
+    const SHORT: Duration = Duration::from_millis(40);
+
+    fn in_an_hour() -> Instant {
+        Instant::now() + Duration::from_secs(3_600)
+    }
+
+    #[tokio::test]
+    async fn a_replica_is_waited_for_as_long_as_it_reads() {
+        let digest = async {
+            sleep(SHORT * 5).await;
+            Some([7; 32])
+        };
+        assert_eq!(outcome(digest, || ready(true), SHORT, in_an_hour()).await, Outcome::Made([7; 32]));
+    }
+
+    #[tokio::test]
+    async fn one_that_reads_when_time_is_over_does_not_pass_for_absent() {
+        let end = || Instant::now() + SHORT;
+        assert_eq!(outcome(pending(), || ready(true), SHORT, end()).await, Outcome::StillReading);
+        assert_eq!(outcome(pending(), || ready(false), SHORT * 2, end()).await, Outcome::Absent);
+    }
+
+    #[tokio::test]
+    async fn one_that_fails_is_silent_or_stops_reading_is_left_out() {
+        assert_eq!(outcome(ready(None), || ready(true), SHORT, in_an_hour()).await, Outcome::Absent);
+        assert_eq!(outcome(pending(), pending, SHORT, in_an_hour()).await, Outcome::Absent);
+        let is_first = Cell::new(true);
+        assert_eq!(outcome(pending(), || ready(is_first.take()), SHORT, in_an_hour()).await, Outcome::Absent);
+    }
 }

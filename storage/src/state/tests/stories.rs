@@ -395,4 +395,6 @@ fn a_digest_is_the_hash_of_whole_rows_with_their_lengths() {
         }
     }
     assert_eq!(hasher.finalize(), view.digest().unwrap());
+    assert_eq!(view.digest_unless(|| false).unwrap(), view.digest().ok());
+    assert_eq!(view.digest_unless(|| true).unwrap(), None);
 }
