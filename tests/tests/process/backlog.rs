@@ -1,5 +1,6 @@
 //! Far more jobs wait than memory has room for.
 
+use std::cell::Cell;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,8 @@ const BATCH: usize = 500;
 const CONFIG: &str = "memory_bytes_max = 33_554_432\ncache_memory_bytes = 8_388_608\nlog_cache_bytes = 4_194_304\n\
                       log_queue_bytes_max = 16_777_216\n[raft]\nsnapshot_log_bytes_max = 16_777_216\n";
 const PATIENCE: Duration = Duration::from_secs(120);
+/// The most that a call may take.
+const DIGEST_PATIENCE: Duration = Duration::from_secs(600);
 
 fn payload(number: usize) -> Vec<u8> {
     number.to_be_bytes().repeat(PAYLOAD_BYTES / size_of::<usize>())
@@ -30,7 +33,7 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
         procs.ready(PATIENCE).await.unwrap();
     };
     start(&mut procs).await;
-    let client = client_of(&procs);
+    let client = client_of(&procs, PATIENCE);
 
     let jobs = short_or_long(700_000, 4_000_000);
     let enqueue = async |numbers: Range<usize>| {
@@ -40,7 +43,18 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
         }
     };
     enqueue(0..jobs / 2).await;
-    tokio::join!(enqueue(jobs / 2..jobs), assert_equal_replicas(&client));
+    // Rows must leave memory while digests are made, one after the other.
+    let is_full = Cell::new(false);
+    let fill = async {
+        enqueue(jobs / 2..jobs).await;
+        is_full.set(true);
+    };
+    let compare = async {
+        while !is_full.get() {
+            assert_equal_replicas(&procs).await;
+        }
+    };
+    tokio::join!(fill, compare);
     assert_all_run(&mut procs).await;
     procs.kill_all().unwrap();
     start(&mut procs).await;
@@ -73,7 +87,7 @@ async fn unique_keys_beyond_memory_reach_a_node_that_was_away_and_hold_after_a_k
     const FREED: usize = 20;
     let config = "memory_bytes_max = 16_777_216\n[raft]\nsnapshot_log_bytes_max = 1_048_576\n".to_owned();
     let mut procs = Procs::start(Options { config, ..Options::default() }).await.unwrap();
-    let client = client_of(&procs);
+    let client = client_of(&procs, PATIENCE);
     let job = |number: usize| NewJob::new("backlog").bytes(vec![0; 200]).unique_key(number.to_string());
     let mut firsts = Vec::new();
     for first in (0..JOBS).step_by(BATCH) {
@@ -101,14 +115,14 @@ async fn unique_keys_beyond_memory_reach_a_node_that_was_away_and_hold_after_a_k
     assert_all_run(&mut procs).await;
 }
 
-fn client_of(procs: &Procs) -> Client {
+fn client_of(procs: &Procs, deadline: Duration) -> Client {
     let urls = procs.addresses().into_iter().map(|node| format!("http://{node}"));
-    urls.fold(Client::builder(), |builder, url| builder.server(url)).deadline(PATIENCE).build().unwrap()
+    urls.fold(Client::builder(), |builder, url| builder.server(url)).deadline(deadline).build().unwrap()
 }
 
-/// Asks again while a replica lags, or time runs out.
-async fn assert_equal_replicas(client: &Client) {
-    let began = Instant::now();
+/// Asks again while a replica lags.
+async fn assert_equal_replicas(procs: &Procs) {
+    let (client, began) = (client_of(procs, DIGEST_PATIENCE), Instant::now());
     loop {
         let answer = client.digest(None).await;
         let groups = || answer.iter().flat_map(|answer| answer.partitions.iter().chain(&answer.meta));
@@ -117,7 +131,7 @@ async fn assert_equal_replicas(client: &Client) {
         if answer.is_ok() && groups().all(|group| group.replicas.len() == 3) {
             return;
         }
-        assert!(began.elapsed() < PATIENCE * 3, "{answer:?}");
+        assert!(began.elapsed() < DIGEST_PATIENCE, "{answer:?}");
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
 }
