@@ -56,7 +56,7 @@ def digests(cluster: Cluster, jobs: int) -> str:
         answer = json.loads(cluster.bravo("cluster", "digest", "--output", "json", "--timeout-ms", 600_000))
         took = time.monotonic() - began
         fewest = min(len(partition["replicas"]) for partition in answer["partitions"])
-        return f"digests of {fewest} replicas take {took:.1f} s, and meanwhile {jobs} jobs {filling.result():.1f} s"
+        return f"digests, {fewest} of each partition, take {took:.1f} s; {jobs} jobs meanwhile {filling.result():.1f} s"
 
 
 def compare(title: str, few: Cluster, full: Cluster, rounds: int, *options: str) -> None:
