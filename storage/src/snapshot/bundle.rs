@@ -2,11 +2,14 @@
 //!
 //! A bundle's list is written like a piece. Its keys are the first keys of the members, and its values their records.
 
+use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 
 use super::error::SnapshotError;
+use super::frames::Rows;
 use super::piece::Piece;
-use super::record::{Extra, Record};
+use super::record::{Bundled, Extra, InFile, Line, Record};
 use super::source::Source;
 
 /// What memory has of a bundle's members.
@@ -15,6 +18,32 @@ pub(super) struct Bundle {
     pub(super) members: u16,
     /// How many bytes they take in which file.
     pub(super) files: Box<[(Arc<Source>, u64)]>,
+}
+
+/// The list of a bundle that is being made.
+#[derive(Default)]
+pub(super) struct List {
+    /// What its frame is made of.
+    pub(super) rows: Rows,
+    members: u16,
+    rows_of_members: u64,
+    files: BTreeMap<InFile, u64>,
+}
+
+impl List {
+    pub(super) fn push(&mut self, member: &Record) -> io::Result<()> {
+        self.rows.push(&member.first, &postcard::to_stdvec(member).map_err(io::Error::other)?);
+        self.members += 1;
+        self.rows_of_members += member.rows;
+        *self.files.entry(member.file).or_insert(0) += member.bytes;
+        Ok(())
+    }
+
+    /// How an index has the bundle, once its frame lies there.
+    pub(super) fn line(self, frame: Record) -> Line {
+        let bundled = Bundled { members: self.members, files: self.files.into_iter().collect() };
+        (Record { rows: self.rows_of_members, ..frame }, Extra::Bundled(bundled))
+    }
 }
 
 impl Piece {

@@ -1,7 +1,6 @@
 //! A snapshot under way: which pieces it has, which of them are bundled, and which older files it takes over.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 
 use bravo_model::Key;
@@ -9,6 +8,7 @@ use bravo_model::planted::Bug;
 use bravo_model::table::tag;
 
 use super::additions::{Grown, Row};
+use super::bundle::List;
 use super::error::SnapshotError;
 use super::file::{self, SnapshotFile};
 use super::format;
@@ -16,7 +16,7 @@ use super::frames::{Frames, Rows};
 use super::hashes::HashedTables;
 use super::name::SnapshotName;
 use super::piece::Piece;
-use super::record::{Bundled, Extra, Line, Record};
+use super::record::{Extra, Line, Record};
 use super::source::Source;
 use crate::state::{Frozen, weight_of};
 
@@ -227,16 +227,11 @@ impl Draft {
 
     /// Writes the list of these pieces, and copies those whose files go.
     fn write_bundle(&mut self, members: &[Piece], kept: &Sources) -> Result<Option<Line>, SnapshotError> {
-        let (mut list, mut files) = (Rows::default(), BTreeMap::new());
+        let mut list = List::default();
         for member in members {
-            let record = self.place(member, kept)?;
-            *files.entry(record.file).or_insert(0) += record.bytes;
-            let value = postcard::to_stdvec(&record).map_err(|error| self.frames.failed(io::Error::other(error)))?;
-            list.push(&member.first, &value);
+            list.push(&self.place(member, kept)?).map_err(|error| self.frames.failed(error))?;
         }
-        let rows = members.iter().map(|member| member.rows).sum();
-        let bundled = Bundled { members: members.len() as u16, files: files.into_iter().collect() };
-        Ok(self.frames.write(&mut list, false)?.map(|list| (Record { rows, ..list }, Extra::Bundled(bundled))))
+        Ok(self.frames.write(&mut list.rows, false)?.map(|frame| list.line(frame)))
     }
 
     fn write_ending(&mut self, lines: &[Line]) -> Result<(), SnapshotError> {

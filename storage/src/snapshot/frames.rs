@@ -26,6 +26,33 @@ const ZSTD_LEVEL_TINY: i32 = -1;
 /// Frames are written so many bytes at a time, since one may have only some hundred.
 const WRITE_BYTES: usize = 64 << 10;
 
+/// Makes frames of rows.
+pub(super) struct Encoder(zstd::bulk::Compressor<'static>);
+
+impl Encoder {
+    pub(super) fn new() -> io::Result<Self> {
+        zstd::bulk::Compressor::new(ZSTD_LEVEL).map(Self)
+    }
+
+    /// Takes the rows, if there are any. Answers their frame, and its record at `offset`.
+    pub(super) fn frame(
+        &mut self,
+        rows: &mut Rows,
+        is_hashed: bool,
+        offset: u64,
+    ) -> io::Result<Option<(Vec<u8>, Record)>> {
+        let Some(first) = rows.first.take() else { return Ok(None) };
+        self.0.set_compression_level(if rows.bytes.len() <= TINY_BYTES { ZSTD_LEVEL_TINY } else { ZSTD_LEVEL })?;
+        let mut frame = self.0.compress(&rows.bytes)?;
+        if let Some(split) = is_hashed.then(|| piece::split(&rows.bytes, rows.count)).flatten() {
+            frame = [hashes::head(&first, split.iter().map(|(key, _)| *key)), frame].concat();
+        }
+        rows.bytes.clear();
+        let (bytes, hash) = (frame.len() as u64, *blake3::hash(&frame).as_bytes());
+        Ok(Some((frame, Record { file: None, offset, bytes, rows: std::mem::take(&mut rows.count), first, hash })))
+    }
+}
+
 /// A file that frames are added to.
 pub(super) struct Frames {
     temp: Temp,
@@ -35,28 +62,19 @@ pub(super) struct Frames {
     pub(super) bytes: u64,
     /// How many there may be.
     pub(super) room: Room,
-    encoder: zstd::bulk::Compressor<'static>,
+    encoder: Encoder,
 }
 
 impl Frames {
     pub(super) fn new(temp: Temp, room: Room) -> Result<Self, SnapshotError> {
-        let encoder = zstd::bulk::Compressor::new(ZSTD_LEVEL).map_err(SnapshotError::io("write", &temp.path))?;
+        let encoder = Encoder::new().map_err(SnapshotError::io("write", &temp.path))?;
         Ok(Self { temp, buffer: Vec::new(), bytes: 0, room, encoder })
     }
 
     /// Takes the rows, if there are any, and writes them as a frame, perhaps behind the hashes of their keys.
     pub(super) fn write(&mut self, rows: &mut Rows, is_hashed: bool) -> Result<Option<Record>, SnapshotError> {
-        let Some(first) = rows.first.take() else { return Ok(None) };
-        let level = if rows.bytes.len() <= TINY_BYTES { ZSTD_LEVEL_TINY } else { ZSTD_LEVEL };
-        let frame = self.encoder.set_compression_level(level).and_then(|()| self.encoder.compress(&rows.bytes));
-        let mut frame = frame.map_err(|error| self.failed(error))?;
-        if let Some(split) = is_hashed.then(|| piece::split(&rows.bytes, rows.count)).flatten() {
-            frame = [hashes::head(&first, split.iter().map(|(key, _)| *key)), frame].concat();
-        }
-        rows.bytes.clear();
-        let (offset, bytes, hash) = (self.bytes, frame.len() as u64, *blake3::hash(&frame).as_bytes());
-        self.put(&frame)?;
-        Ok(Some(Record { file: None, offset, bytes, rows: std::mem::take(&mut rows.count), first, hash }))
+        let encoded = self.encoder.frame(rows, is_hashed, self.bytes).map_err(|error| self.failed(error))?;
+        encoded.map(|(frame, record)| self.put(&frame).map(|()| record)).transpose()
     }
 
     /// Copies the frame of a piece from an older file.

@@ -1,36 +1,100 @@
 //! A snapshot as it goes to another node.
 
 use std::io::{self, Cursor, Read};
+use std::iter;
+use std::sync::Arc;
 
-use super::bundle::Unfolded;
+use super::bundle::List;
 use super::error::SnapshotError;
 use super::file::SnapshotFile;
 use super::format;
-use super::record::Record;
+use super::frames::Encoder;
+use super::piece::Piece;
+use super::record::{Line, Record};
+use super::source::Extent;
 
 impl SnapshotFile {
-    /// All of it as one file that leans on no other and has no bundles. It is made while it is read.
+    /// All of it as one file that leans on no other. It is made while it is read. It has bundles if it may have additions:
+    /// before that, the other node may not know them.
     pub fn whole(&self) -> Result<impl Read + Send + use<>, SnapshotError> {
-        let version = if self.version >= format::VERSION_ADDITIONS { self.version } else { format::VERSION_FLAT };
+        let has_bundles = self.version >= format::VERSION_ADDITIONS;
+        let version = if has_bundles { self.version } else { format::VERSION_FLAT };
         let header = format::header(version, self.meta());
-        let pieces = || Unfolded::new(self.pieces.clone(), 0).map(|piece| piece.map_err(io::Error::other));
-        let count =
-            self.pieces.iter().map(|piece| piece.bundle.as_ref().map_or(1, |bundle| usize::from(bundle.members)));
-        let mut at = header.len() as u64;
-        let index_at = at + self.row_bytes();
-        let lines = pieces().map(move |piece| {
-            piece?.line(|frame| {
-                let record = Record { file: None, offset: at, ..frame.record() };
-                at += record.bytes;
-                Ok(record)
+        let (pieces, start) = (self.pieces.clone(), header.len() as u64);
+        let stretches = move || Layout { at: start, encoder: None }.of(pieces.clone(), has_bundles);
+        let bodies = stretches().map(|stretch| {
+            let Stretch { frames, list, .. } = stretch?;
+            Ok(Parts { now: None, later: frames.into_iter().map(Ok) }.chain(Cursor::new(list)))
+        });
+        // The lines are made anew, and not kept: without bundles there is one for each piece.
+        let hashed = header.clone();
+        let end = iter::once_with(move || {
+            let (count, at) =
+                stretches().try_fold((0, start), |(count, _), next| next.map(|next| (count + 1, next.end)))?;
+            let lines = stretches().map(|stretch| stretch.map(|stretch| stretch.line));
+            Ok(Parts {
+                now: None,
+                later: format::ending(version, &hashed, (count, lines), at).map(|part| part.map(Cursor::new)),
             })
         });
-        let end = format::ending(version, &header, (count.sum(), lines), index_at).map(|part| part.map(Cursor::new));
-        let bodies = pieces().flat_map(|piece| match piece {
-            Ok(piece) => piece.frames().map(|frame| Ok(frame.body.clone())).collect(),
-            Err(error) => vec![Err(error)],
-        });
         Ok(Cursor::new(header).chain(Parts { now: None, later: bodies }).chain(Parts { now: None, later: end }))
+    }
+}
+
+/// A line of the index, and the bytes that it describes.
+struct Stretch {
+    frames: Vec<Extent>,
+    /// Behind them, if they are the members of a bundle.
+    list: Vec<u8>,
+    line: Line,
+    /// Where the next one begins.
+    end: u64,
+}
+
+/// Puts frames one behind the other.
+struct Layout {
+    at: u64,
+    /// For lists.
+    encoder: Option<Encoder>,
+}
+
+impl Layout {
+    fn of(mut self, pieces: Arc<[Piece]>, has_bundles: bool) -> impl Iterator<Item = io::Result<Stretch>> {
+        let lines = (0..pieces.len()).flat_map(move |line| {
+            let piece = &pieces[line];
+            match if has_bundles { Ok(vec![piece.clone()]) } else { piece.unfolded() } {
+                Ok(pieces) => pieces.into_iter().map(Ok).collect(),
+                Err(error) => vec![Err(io::Error::other(error))],
+            }
+        });
+        lines.map(move |piece| self.add(&piece?))
+    }
+
+    fn add(&mut self, piece: &Piece) -> io::Result<Stretch> {
+        let (mut frames, mut list) = (Vec::new(), Vec::new());
+        let mut place = |frame: &Piece| {
+            let offset = self.at;
+            self.at += frame.body.bytes;
+            frames.push(frame.body.clone());
+            Ok::<_, io::Error>(Record { file: None, offset, ..frame.record() })
+        };
+        let line = if piece.bundle.is_some() {
+            let mut members = List::default();
+            for member in piece.unfolded().map_err(io::Error::other)? {
+                members.push(&place(&member)?)?;
+            }
+            let encoder = match &mut self.encoder {
+                Some(encoder) => encoder,
+                none => none.insert(Encoder::new()?),
+            };
+            let encoded = encoder.frame(&mut members.rows, false, self.at)?;
+            let (frame, record) = encoded.ok_or_else(|| io::Error::other(piece.damaged("a bundle is empty")))?;
+            (list, self.at) = (frame, self.at + record.bytes);
+            members.line(record)
+        } else {
+            piece.line(place)?
+        };
+        Ok(Stretch { frames, list, line, end: self.at })
     }
 }
 

@@ -55,6 +55,30 @@ fn earlier_versions_can_read_what_is_sent_and_what_is_written_before_an_upgrade(
 }
 
 #[test]
+fn a_node_that_is_sent_bundles_has_as_few_lines_as_the_sender_and_writes_on() {
+    let (mut node, _) = backlog(true);
+    node.rules = bravo_model::rules::NEWEST;
+    // Members in several files.
+    for n in [1_500, 5_000, 8_000] {
+        node.store.delete(&key(LARGE, n));
+        settled_snapshot(&mut node);
+    }
+    let (file, mut other) = (settled_snapshot(&mut node), Node::new(1_000));
+    assert!(file.files().len() > 1 && bundles_of(&file).count() > 5);
+    other.receive(&file);
+    assert!(other.base.as_ref().unwrap().file.first_keys().eq(file.first_keys()));
+    assert!(other.store.spilled_pages() <= file.pieces());
+    for _ in 0..2 {
+        assert!(all(&other.store) == all(&node.store));
+        for node in [&mut node, &mut other] {
+            node.store.delete(&key(LARGE, 3_000));
+            assert!(settled_snapshot(node).bytes_written() < 1_000_000);
+            node.restart();
+        }
+    }
+}
+
+#[test]
 fn a_change_writes_one_member_again_and_what_it_split_is_bundled_again() {
     let (mut node, _) = backlog(true);
     node.store.delete(&key(LARGE, 5_000));

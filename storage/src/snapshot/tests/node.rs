@@ -132,6 +132,12 @@ impl Node {
         self.finish(begun)
     }
 
+    /// Takes another node's snapshot in place of all that it has.
+    pub(super) fn receive(&mut self, file: &SnapshotFile) {
+        self.index = received(self.dir.path(), file).publish().unwrap().name().index;
+        self.restart();
+    }
+
     pub(super) fn restart(&mut self) {
         let file = SnapshotFile::open(self.dir.path(), GROUP).unwrap().unwrap();
         let mut next = self.store.successor();
@@ -166,9 +172,13 @@ pub(super) fn rows_of(file: &SnapshotFile) -> Vec<(Key, Value)> {
 
 /// What another node gets.
 pub(super) fn sent(file: &SnapshotFile) -> SnapshotFile {
-    let (dir, mut bytes) = (tempfile::tempdir().unwrap(), Vec::new());
+    received(tempfile::tempdir().unwrap().path(), file)
+}
+
+fn received(dir: &std::path::Path, file: &SnapshotFile) -> SnapshotFile {
+    let mut bytes = Vec::new();
     file.whole().unwrap().read_to_end(&mut bytes).unwrap();
-    let mut receiver = SnapshotReceiver::new(dir.path(), GROUP, file.name()).unwrap();
+    let mut receiver = SnapshotReceiver::new(dir, GROUP, file.name()).unwrap();
     receiver.write_chunk(&bytes).unwrap();
     receiver.finish().unwrap()
 }
