@@ -166,6 +166,12 @@ impl GroupLog {
         self.group.index.lock().bytes
     }
 
+    /// The last record that must be purged for the segments of all groups to take at most so many bytes.
+    pub fn excess(&self, bytes_max: u64) -> Option<u64> {
+        let segment = self.inner().segments.last_in_excess(bytes_max)?;
+        self.group.index.lock().last_upto(segment)
+    }
+
     /// The point of a live record, or the purge point.
     pub fn point(&self, index: u64) -> Option<LogPoint> {
         self.group.index.lock().point(index)

@@ -80,6 +80,12 @@ impl GroupIndex {
         self.terms.get(run.checked_sub(1)?).map(|(_, term)| LogPoint { term: *term, index })
     }
 
+    /// The last live record in this segment or an earlier one.
+    pub(crate) fn last_upto(&self, segment: u32) -> Option<u64> {
+        let count = self.slots.partition_point(|slot| slot.segment <= segment);
+        count.checked_sub(1).map(|last| self.first + last as u64)
+    }
+
     fn push(&mut self, point: LogPoint, location: Location) {
         if self.slots.is_empty() {
             self.first = point.index;

@@ -178,8 +178,7 @@ impl SharedLog {
     }
 
     /// The group whose entries keep the oldest segment alive. Segments go oldest first, so a quiet
-    /// group with a few old entries holds all later ones back: when [`SharedLog::bytes_on_disk`]
-    /// grows, a snapshot of this group (and a purge) is what helps.
+    /// group with a few old entries holds all later ones back: a snapshot of this group, and a purge, let them go.
     pub fn oldest_holder(&self) -> Option<GroupId> {
         *self.handle.inner.holder.lock()
     }

@@ -134,6 +134,18 @@ impl Segments {
         self.files.read().keys().next().copied()
     }
 
+    /// The newest segment that must go for the others to take at most so many bytes. It is never the last one.
+    pub(crate) fn last_in_excess(&self, bytes_max: u64) -> Option<u32> {
+        let mut bytes = 0;
+        let files = self.files.read();
+        let mut newest_first = files.iter().rev().enumerate();
+        let found = newest_first.find(|(newer, (_, (_, own)))| {
+            bytes += own;
+            *newer > 0 && bytes > bytes_max
+        });
+        found.map(|(_, (seq, _))| *seq)
+    }
+
     /// Removes all segments below `needed`, oldest first. The directory is synced after each, because
     /// two removals may become durable in any order, and a hole in the run would look like damage.
     pub(crate) fn remove_below(&self, needed: u32) -> Result<(), LogError> {

@@ -5,6 +5,7 @@
 mod healing;
 mod leaders;
 mod leaving;
+mod log;
 mod members;
 mod strides;
 

@@ -39,7 +39,7 @@ pub struct Group {
     pub replica: Arc<Replica>,
     proposer: Proposer,
     pub(super) snapshot_log_bytes: RangeInclusive<u64>,
-    pub(super) log: GroupLog,
+    pub(crate) log: GroupLog,
     pub(super) newest: Newest,
     /// The last entry that the continuous backup is known to have.
     pub(super) archived: Arc<AtomicU64>,

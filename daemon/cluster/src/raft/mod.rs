@@ -9,6 +9,7 @@ pub mod failures;
 pub mod group;
 mod health;
 pub mod heartbeat;
+pub(crate) mod lag;
 mod leader;
 mod lease;
 pub mod log;

@@ -158,7 +158,8 @@ impl Network {
                 }
             })
             .buffered(PIPELINE_MAX);
-        Ok(answers)
+        let too_slow = || Err(RpcError::Network(NetworkError::new(&AnyError::error("the log cannot wait for it"))));
+        Ok(self.replica.lagging.until_left_behind(node, answers, too_slow))
     }
 
     /// The damage of a replica that is set aside must not spread.
@@ -257,10 +258,14 @@ impl RaftNetworkV2<TypeConfig> for Network {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, Streaming> {
-        tokio::select! {
-            closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = self.send_snapshot(vote, snapshot) => sent,
-        }
+        let at = (vote.leader_id.term, snapshot.snapshot.name().index);
+        let sending = async {
+            tokio::select! {
+                closed = cancel => Err(StreamingError::Closed(closed)),
+                sent = self.send_snapshot(vote, snapshot) => sent,
+            }
+        };
+        self.replica.lagging.while_sending(self.node, at, sending).await
     }
 
     async fn transfer_leader(

@@ -72,6 +72,12 @@ struct Inner {
     low: BTreeSet<NodeId>,
 }
 
+impl Inner {
+    fn is_there(&self, node: NodeId) -> bool {
+        self.heard.get(&node).is_some_and(|(_, at)| at.elapsed() < SILENT_MAX)
+    }
+}
+
 impl Followers {
     /// `leader` leads these voters, itself among them.
     pub(super) fn lead(&self, group: GroupId, leader: NodeId, voters: &[NodeId]) {
@@ -104,6 +110,11 @@ impl Followers {
         *last = (*last).max((term, sent));
     }
 
+    /// Whether the node has answered lately.
+    pub(super) fn is_there(&self, node: NodeId) -> bool {
+        self.inner.lock().is_there(node)
+    }
+
     /// The node said whether its disk is nearly full.
     pub(super) fn note_low(&self, node: NodeId, is_low: bool) {
         let low = &mut self.inner.lock().low;
@@ -121,8 +132,7 @@ impl Followers {
         if !is_low && inner.low.is_empty() {
             return true;
         }
-        let is_there = |node| inner.heard.get(node).is_some_and(|(_, at)| at.elapsed() < SILENT_MAX);
-        let others = inner.voters.iter().filter(|node| is_there(node) && !inner.low.contains(node)).count();
+        let others = inner.voters.iter().filter(|node| inner.is_there(**node) && !inner.low.contains(node)).count();
         let is_any_low = is_low || inner.voters.iter().any(|node| inner.low.contains(node));
         !is_any_low || others + usize::from(!is_low) > inner.voters.len().div_ceil(2)
     }

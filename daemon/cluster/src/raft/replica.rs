@@ -21,6 +21,7 @@ use super::digests::Digests;
 use super::effects::Effects;
 use super::failures::Failures;
 use super::health::Health;
+use super::lag::Lagging;
 use super::leader::KnownLeader;
 use super::lease::Leadership;
 use super::maintenance::Usage;
@@ -61,6 +62,7 @@ pub struct Replica {
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(super) known_leader: KnownLeader,
     pub(super) leadership: Leadership,
+    pub(super) lagging: Lagging,
     pub(super) timer: Timer,
     pub(super) usage: Usage,
     pub(super) digests: Digests,
@@ -107,6 +109,7 @@ impl Replica {
             disk_space,
             known_leader: KnownLeader::default(),
             leadership: Leadership::default(),
+            lagging: Lagging::default(),
             timer: Timer::default(),
             usage: Usage::default(),
             digests: Digests::default(),

@@ -15,7 +15,6 @@ use super::apart::apart;
 use super::disk::Disk;
 use super::shares::Shares;
 use crate::events::Feed;
-use crate::free_log::ENTRIES_KEPT;
 use crate::heal::Healing;
 use crate::raft::effects::Effects;
 use crate::raft::group::{Group, GroupOptions};
@@ -114,12 +113,6 @@ fn lease_ms(config: &Config) -> u64 {
     config.raft.election_timeout_min_ms - config.raft.heartbeat_interval_ms / 4
 }
 
-/// Bytes on disk beyond which the group that holds the oldest segment makes a snapshot, so that a quiet
-/// group does not keep the whole log from being purged.
-pub(super) fn log_bytes_max(config: &Config) -> u64 {
-    (2 * config.raft.snapshot_log_bytes_max).max(6 * config.storage.log_segment_bytes)
-}
-
 fn raft_config(config: &Config) -> anyhow::Result<openraft::Config> {
     let (raft, lease) = (&config.raft, lease_ms(config));
     let built = openraft::Config {
@@ -137,9 +130,8 @@ fn raft_config(config: &Config) -> anyhow::Result<openraft::Config> {
         quorum_loss_probe_interval: Some(2 * raft.election_timeout_max_ms),
         // The node decides by bytes when a snapshot is due; see `raft::maintenance`.
         snapshot_policy: SnapshotPolicy::Never,
-        // With a continuous backup `free_log` says what may go.
-        max_in_snapshot_log_to_keep: if config.backup.is_on() { u64::MAX } else { ENTRIES_KEPT },
-        purge_batch_size: ENTRIES_KEPT,
+        // `free_log` says what may go.
+        max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: u64::MAX,
         max_payload_entries: 64,
         install_snapshot_timeout: 600_000,

@@ -145,9 +145,7 @@ impl ClusterNode {
         tasks.spawn_essential("replacing voters", leadership::fill_voters(cluster.clone()));
         tasks.spawn_essential("pushing definitions", reconcile::run(cluster.clone()));
         tasks.spawn_essential("following members", membership::follow_members(cluster.clone()));
-        let backlog = config.backup.is_on().then_some(config.backup.backlog_bytes_max);
-        let freed = free_log::run(cluster.clone(), self.disk.log.clone(), groups::log_bytes_max(config), backlog);
-        tasks.spawn_essential("freeing the log", freed);
+        tasks.spawn_essential("freeing the log", free_log::run(cluster.clone(), free_log::Bounds::new(config)));
         self.healing.start(cluster);
     }
 

@@ -19,6 +19,9 @@ section! {
         /// does one that is outgrowing its memory. Groups also make one in turn when a start would take more than
         /// three seconds to apply all their logs again.
         snapshot_log_bytes_max: u64 = 64 * MIB, int(MIB, 64 * GIB);
+        /// Bytes by which a leader's log may grow while another node catches up. They must hold what the cluster
+        /// writes while that node is sent a partition; beyond them it is sent the partition again.
+        catch_up_bytes_max: u64 = 4 * GIB, int(0, 16_384 * GIB);
         /// Jobs (or acks, nacks, extends, leases) that one log entry may carry. A single call with
         /// more goes alone.
         batch_jobs_max: u32 = 4_096, int(1, 65_536);

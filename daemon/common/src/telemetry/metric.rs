@@ -165,6 +165,8 @@ metrics! {
     RAFT_SNAPSHOTS = "bravo_raft_snapshots_total", Counter, "snapshots", [];
     /// Bytes written for them: what had changed since the one before, and what was merged.
     RAFT_SNAPSHOT_BYTES = "bravo_raft_snapshot_bytes_total", Counter, "bytes", [];
+    /// Times that this leader's log had no room to wait for a node that was catching up; see `raft.catch_up_bytes_max`.
+    RAFT_LEFT_BEHIND = "bravo_raft_left_behind_total", Counter, "times", [];
     /// Time of one fsync of the shared log.
     LOG_FSYNC_SECONDS = "bravo_log_fsync_seconds", Histogram(Buckets::Disk), "seconds", [];
     /// Bytes written to the shared log.

@@ -152,6 +152,27 @@ fn purging_behind_the_last_record_empties_the_log_and_it_goes_on_there() {
 }
 
 #[test]
+fn each_group_knows_what_it_must_purge_for_the_log_to_be_short_enough() {
+    let log = open(&MemDisk::new(), 4096).unwrap();
+    let groups = [1, 2, 3].map(|id| log.group(id));
+    let [early, busy, late] = &groups;
+    append(early, vec![record(1, 1, "x"), record(1, 2, "x")]).unwrap();
+    (1..=95).for_each(|index| append(busy, vec![record(1, index, vec![1; 300])]).unwrap());
+    append(late, vec![record(1, 1, "x")]).unwrap();
+    assert!(groups.iter().all(|group| group.excess(log.bytes_on_disk()).is_none()));
+    assert_eq!([early.excess(0), late.excess(0)], [Some(2), None], "the last segment stays");
+    let bound = 3 * 4096;
+    let excess = busy.excess(bound).unwrap();
+    early.purge(point(1, 2));
+    for (upto, is_enough) in [(excess - 1, false), (excess, true)] {
+        busy.purge(point(1, upto));
+        // The writer has tidied up when it takes the second one.
+        (0..2).for_each(|_| block(late.save_vote("vote".into())).unwrap());
+        assert_eq!((log.bytes_on_disk() <= bound, busy.excess(bound).is_none()), (is_enough, is_enough));
+    }
+}
+
+#[test]
 fn segments_that_nobody_needs_are_removed_oldest_first() {
     let disk = MemDisk::new();
     let log = open(&disk, 4096).unwrap();

@@ -111,3 +111,24 @@ impl SnapshotPutOff {
         warn!(group, index, "the disk has no room for a snapshot: the log stays until there is");
     }
 }
+
+/// A leader purges entries that a follower was about to get.
+#[derive(Debug)]
+pub struct LeftBehind {
+    /// Their group.
+    pub group: u32,
+    /// The follower.
+    pub node: u64,
+}
+
+impl LeftBehind {
+    /// Counts and logs it.
+    pub fn emit(&self) {
+        counter!(metric::RAFT_LEFT_BEHIND).increment(1);
+        warn!(
+            partition = group_label(self.group),
+            node = self.node,
+            "a node catches up too slowly for raft.catch_up_bytes_max or for this disk: it is sent the whole partition"
+        );
+    }
+}

@@ -1,0 +1,101 @@
+"""How a node catches up with a large backlog that goes on growing. Needs Linux.
+
+python3 benches/catch_up.py FOLDER_OF_PROGRAMS [--jobs N] [--rate N] [--away S] [--patience S] [--port N]
+"""
+
+import argparse
+import base64
+import random
+import subprocess
+import time
+import urllib.request
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from cluster import QUEUE, Cluster, read
+from kinds import BATCH, post
+from turns import PATIENT
+
+LATE = 3
+
+
+def add(cluster: Cluster) -> None:
+    """One batch of jobs of 256 bytes that hardly compress."""
+    payloads = (base64.b64encode(random.randbytes(192)).decode()[:254] for _ in range(BATCH))
+    post(cluster, "jobs", {"jobs": [{"queue": QUEUE, "payload": payload} for payload in payloads]})
+
+
+@contextmanager
+def growing(cluster: Cluster, rate: int) -> Iterator[None]:
+    """Meanwhile so many jobs come each second, at the two other nodes."""
+    load = f"bench --mode enqueue --queue {QUEUE} --rate {rate} --batch 64 --warmup 0 --seconds 3600".split()
+    servers = ",".join(url for id, url in cluster.urls.items() if id != LATE)
+    with subprocess.Popen([cluster.programs / "bravo", *load, "--server", servers], stderr=subprocess.DEVNULL) as bench:
+        try:
+            yield
+            if bench.poll() is not None:
+                raise RuntimeError("the load has ended")
+        finally:
+            bench.kill()
+
+
+def is_ready(url: str) -> bool:
+    try:
+        urllib.request.urlopen(f"{url}/ready", timeout=10).close()
+    except OSError:
+        return False
+    return True
+
+
+def log_mib(cluster: Cluster) -> int:
+    """The longest log of any node."""
+    return max(len(list(log.glob("*.seg"))) for log in cluster.folder.glob("data-*/log")) * 64
+
+
+def number(file: Path, name: str) -> int:
+    words = file.read_text().split()
+    return int(words[words.index(name) + 1])
+
+
+def comes_back(cluster: Cluster, patience: int) -> str:
+    began, longest = time.monotonic(), 0
+    cluster.start(LATE)
+    while not (ready := is_ready(cluster.urls[LATE])) and time.monotonic() < began + patience:
+        longest = max(longest, log_mib(cluster))
+        time.sleep(0.1)
+    took, process = time.monotonic() - began, Path(f"/proc/{cluster.nodes[LATE].pid}")
+    written, memory = number(process / "io", "write_bytes:") >> 20, number(process / "status", "VmHWM:") >> 10
+    state = "ready" if ready else "not ready"
+    return f"{state} after {took:.1f} s; it wrote {written} MiB, in {memory} MiB of memory; longest log {longest} MiB"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=Path)
+    parser.add_argument("--jobs", type=int, default=10_000_000)
+    parser.add_argument("--rate", type=int, default=30_000, help="jobs a second that come meanwhile")
+    parser.add_argument("--away", type=int, default=20, help="seconds")
+    parser.add_argument("--patience", type=int, default=120, help="seconds")
+    parser.add_argument("--port", type=int, default=17700)
+    args = parser.parse_args()
+    with ExitStack() as stack:
+        cluster = Cluster(args.programs.resolve(), args.port, 3, stack, PATIENT)
+        cluster.stop(LATE)
+        longest = 0
+        with ThreadPoolExecutor(4) as threads:
+            for _ in threads.map(lambda _: add(cluster), range(args.jobs // BATCH)):
+                longest = max(longest, log_mib(cluster))
+        print(f"{args.jobs} jobs: disk {cluster.disk_mib()} MiB, longest log {longest} MiB", flush=True)
+        with growing(cluster, args.rate):
+            print("a node that missed them all is", comes_back(cluster, args.patience), flush=True)
+        read(f"{cluster.urls[LATE]}/ready")
+        cluster.stop(LATE)
+        with growing(cluster, args.rate):
+            time.sleep(args.away)
+            print(f"one that missed {args.away} s is", comes_back(cluster, args.patience), flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,180 @@
+//! For whom the log waits, and that it stays short.
+
+use std::path::PathBuf;
+
+use bravo_cluster::raft::group::Group;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::*;
+
+const JOBS: GroupId = 1;
+/// More than stay behind a snapshot in any case.
+const ENTRIES: usize = 600;
+const SEGMENT_BYTES: u64 = 1 << 20;
+/// The log's usual bound.
+const SEGMENTS_MAX: usize = 6;
+
+async fn until(what: &str, is_so: impl Fn() -> bool) {
+    let deadline = soon() + Duration::from_secs(30);
+    while !is_so() {
+        assert!(Instant::now() < deadline, "not in time: {what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+struct Nodes(Embedded);
+
+impl Nodes {
+    async fn start(nodes: u16, set: impl Fn(&mut Config)) -> Self {
+        let mut embedded = prepare_patient(nodes);
+        for config in &mut embedded.configs {
+            config.cluster.partitions = 1;
+            set(config);
+        }
+        embedded.start_all().await.unwrap();
+        Self(embedded)
+    }
+
+    fn group(&self, node: usize) -> Group {
+        self.0.cluster(node).group(JOBS).unwrap().clone()
+    }
+
+    /// The leader, once all have its entries, and the two others.
+    async fn roles(&self) -> [usize; 3] {
+        let leader = || (0..3).find(|node| self.0.cluster(*node).leads(JOBS));
+        until("a leader", || leader().is_some()).await;
+        let leader = leader().unwrap();
+        self.in_step(leader, &[0, 1, 2]).await;
+        [leader, (leader + 1) % 3, (leader + 2) % 3]
+    }
+
+    async fn in_step(&self, leader: usize, nodes: &[usize]) {
+        let last = self.group(leader).log_status().last;
+        until("all have applied it", || nodes.iter().all(|node| self.group(*node).replica.applied() >= last)).await;
+    }
+
+    /// The last entry in the node's snapshot, once it has caught up and said so.
+    async fn snapshot_when_in_step(&self, leader: usize, node: usize) -> u64 {
+        let (applied, group) = (self.group(leader).metrics().last_applied, self.group(node));
+        until("it has caught up", || group.metrics().last_applied >= applied).await;
+        group.log_status().snapshot
+    }
+
+    fn files(&self, node: usize, folder: &str, extension: &str) -> usize {
+        let folder: PathBuf = self.0.configs[node].node.data_dir.join(folder);
+        let files = std::fs::read_dir(folder).into_iter().flatten().flatten();
+        files.filter(|file| file.path().extension().is_some_and(|found| found == extension)).count()
+    }
+
+    /// So many entries with a job of so many bytes, which do not get smaller.
+    async fn write(&self, node: usize, entries: usize, bytes: usize) {
+        let mut rng = StdRng::seed_from_u64(self.group(node).log_status().last);
+        for _ in 0..entries {
+            let mut payload = vec![0; bytes];
+            rng.fill(payload.as_mut_slice());
+            let job = NewJob::new(name("q"), name("default"), Payload { json: false, bytes: payload.into() });
+            let envelope = Envelope::plain(Command::Enqueue(vec![job]));
+            // A job that is made twice does no harm here.
+            self.0.cluster(node).propose(JOBS, &envelope, Repeat::Safe, soon()).await.unwrap();
+        }
+    }
+
+    /// Answers the last entry that the snapshots have at least.
+    async fn snapshot(&self, nodes: &[usize]) -> u64 {
+        let last = self.group(nodes[0]).log_status().last;
+        for group in nodes.iter().map(|node| self.group(*node)) {
+            let deadline = soon();
+            while group.log_status().snapshot < last {
+                assert!(Instant::now() < deadline, "no snapshot was made");
+                group.raft.trigger().snapshot().await.unwrap();
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        }
+        last
+    }
+
+    /// The node's replica does nothing until the answer is dropped. Its connections stay.
+    async fn hang(&self, node: usize) -> std::sync::mpsc::Sender<()> {
+        let (held, released) = std::sync::mpsc::channel();
+        let wait = move |_: &_| assert!(tokio::task::block_in_place(|| released.recv()).is_err());
+        self.group(node).raft.external_request(wait).await.unwrap();
+        held
+    }
+
+    /// Lets a follower hang until it has been sent a snapshot, which it does not install. Answers the last entry in that.
+    async fn stall_in_snapshot(&self, [leader, other, late]: [usize; 3]) -> (u64, std::sync::mpsc::Sender<()>) {
+        let held = self.hang(late).await;
+        self.write(leader, ENTRIES, 10).await;
+        self.snapshot(&[leader, other]).await;
+        until("the log ceases to wait for who hangs", || self.files(late, "snapshot/1", "tmp") > 0).await;
+        (self.group(leader).log_status().snapshot, held)
+    }
+}
+
+fn short_log(config: &mut Config) {
+    config.storage.log_segment_bytes = SEGMENT_BYTES;
+    (config.raft.snapshot_log_bytes_max, config.raft.batch_bytes_max) = (SEGMENT_BYTES, SEGMENT_BYTES / 4);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_comes_while_a_node_is_sent_a_snapshot_stays_until_it_has_that_too() {
+    let nodes = Nodes::start(3, |_| {}).await;
+    let roles @ [leader, other, late] = nodes.roles().await;
+    let (sent, held) = nodes.stall_in_snapshot(roles).await;
+    nodes.write(leader, ENTRIES, 10).await;
+    nodes.snapshot(&[leader, other]).await;
+    let purged = |node| nodes.group(node).log_status().purged;
+    until("logs are purged", || purged(leader) >= sent && purged(other) > sent).await;
+    assert_eq!(purged(leader), sent);
+    drop(held);
+    assert!(nodes.snapshot_when_in_step(leader, late).await <= sent, "it was sent another one");
+    until("the rest goes", || purged(leader) > sent).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn beyond_its_bound_the_log_waits_for_nobody_and_a_later_snapshot_helps() {
+    let bounded = |config: &mut Config| {
+        short_log(config);
+        config.raft.catch_up_bytes_max = 2 * SEGMENT_BYTES;
+    };
+    let nodes = Nodes::start(3, bounded).await;
+    let roles @ [leader, _, late] = nodes.roles().await;
+    let (sent, held) = nodes.stall_in_snapshot(roles).await;
+    nodes.write(leader, 120, 100_000).await;
+    until("the log is short", || nodes.files(leader, "log", "seg") <= SEGMENTS_MAX).await;
+    assert!(nodes.group(leader).log_status().purged > sent);
+    drop(held);
+    nodes.in_step(leader, &[late]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_was_away_gets_the_entries_that_it_missed_if_the_snapshot_is_larger() {
+    let mut nodes = Nodes::start(3, |_| {}).await;
+    nodes.write(0, 20, 100_000).await;
+    // Its successor has not heard how far it is.
+    let [away, one, another] = nodes.roles().await;
+    nodes.write(away, ENTRIES, 10).await;
+    nodes.snapshot(&[away, one, another]).await;
+    let has = nodes.group(away).log_status();
+    nodes.0.stop_node(away).await;
+    nodes.write(one, ENTRIES, 10).await;
+    let [leader, other] = if nodes.0.cluster(one).leads(JOBS) { [one, another] } else { [another, one] };
+    nodes.snapshot(&[leader, other]).await;
+    until("the follower's log is purged", || nodes.group(other).log_status().purged > has.last).await;
+    // Until it counts as away, and the log was looked at.
+    tokio::time::sleep(Duration::from_secs(8)).await;
+    nodes.0.start_node(away).await.unwrap();
+    assert_eq!(nodes.snapshot_when_in_step(leader, away).await, has.snapshot, "it was sent a snapshot");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_quiet_partitions_do_not_keep_the_log_of_a_busy_one() {
+    let many = |config: &mut Config| {
+        short_log(config);
+        config.cluster.partitions = 48;
+    };
+    let nodes = Nodes::start(1, many).await;
+    nodes.write(0, 120, 100_000).await;
+    until("the log is short", || nodes.files(0, "log", "seg") <= SEGMENTS_MAX).await;
+}
