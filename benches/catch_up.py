@@ -8,7 +8,6 @@ import base64
 import random
 import subprocess
 import time
-import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -19,6 +18,7 @@ from kinds import BATCH, post
 from turns import PATIENT
 
 LATE = 3
+BEHIND_MAX = 100
 
 
 def add(cluster: Cluster) -> None:
@@ -41,12 +41,15 @@ def growing(cluster: Cluster, rate: int) -> Iterator[None]:
             bench.kill()
 
 
-def is_ready(url: str) -> bool:
-    try:
-        urllib.request.urlopen(f"{url}/ready", timeout=10).close()
-    except OSError:
-        return False
-    return True
+def applied(url: str) -> int:
+    """Entries of all groups."""
+    lines = read(f"{url}/metrics").splitlines()
+    return sum(int(float(line.split()[-1])) for line in lines if line.startswith("bravo_raft_last_applied{"))
+
+
+def is_in_step(cluster: Cluster) -> bool:
+    """`/ready` would also say so of a node that lags by a snapshot."""
+    return applied(cluster.urls[1]) <= applied(cluster.urls[LATE]) + BEHIND_MAX
 
 
 def log_mib(cluster: Cluster) -> int:
@@ -62,12 +65,12 @@ def number(file: Path, name: str) -> int:
 def comes_back(cluster: Cluster, patience: int) -> str:
     began, longest = time.monotonic(), 0
     cluster.start(LATE)
-    while not (ready := is_ready(cluster.urls[LATE])) and time.monotonic() < began + patience:
+    while not (has_caught_up := is_in_step(cluster)) and time.monotonic() < began + patience:
         longest = max(longest, log_mib(cluster))
-        time.sleep(0.1)
+        time.sleep(0.2)
     took, process = time.monotonic() - began, Path(f"/proc/{cluster.nodes[LATE].pid}")
     written, memory = number(process / "io", "write_bytes:") >> 20, number(process / "status", "VmHWM:") >> 10
-    state = "ready" if ready else "not ready"
+    state = "in step" if has_caught_up else "still behind"
     return f"{state} after {took:.1f} s; it wrote {written} MiB, in {memory} MiB of memory; longest log {longest} MiB"
 
 
@@ -90,7 +93,8 @@ def main() -> None:
         print(f"{args.jobs} jobs: disk {cluster.disk_mib()} MiB, longest log {longest} MiB", flush=True)
         with growing(cluster, args.rate):
             print("a node that missed them all is", comes_back(cluster, args.patience), flush=True)
-        read(f"{cluster.urls[LATE]}/ready")
+        while not is_in_step(cluster):
+            time.sleep(0.2)
         cluster.stop(LATE)
         with growing(cluster, args.rate):
             time.sleep(args.away)
