@@ -184,7 +184,7 @@ fn link(dir: &Path, to: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_log_waits_for_a_target_that_is_down_and_is_freed_when_it_is_shipped() {
     let outage = Outage::begin(1 << 30).await;
-    // Meta holds the oldest segment first; the partition's turn is the next one, two seconds later.
+    // Meta's entries are shipped, so they go. The partition's log is then looked at once more, two seconds later.
     until("the log to be freed", async || outage.node.cluster.groups()[0].log_status().purged > 0).await;
     tokio::time::sleep(Duration::from_millis(2_500)).await;
     let held = outage.purged();
