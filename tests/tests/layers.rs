@@ -97,7 +97,7 @@ const ORDER: [(&str, &str); 4] = [
         "daemon/cluster/src",
         "gather members homes events disk_space raft_types protocol transport
          raft query router reads
-         peer_service joining membership leadership reconcile upgrade free_log heal start",
+         peer_service joining membership leadership reconcile upgrade free_log outline_log heal start",
     ),
     (
         "daemon/services/src",

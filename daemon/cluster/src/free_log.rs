@@ -31,7 +31,7 @@ const ENTRIES_KEPT: u64 = 512;
 /// Bytes of a node's log on disk.
 #[derive(Clone, Copy)]
 pub(crate) struct Bounds {
-    usual: u64,
+    pub(crate) usual: u64,
     /// So many more for a continuous backup, if there is one.
     backup: Option<u64>,
     /// And for followers.

@@ -23,6 +23,7 @@ mod joining;
 mod leadership;
 pub mod members;
 mod membership;
+mod outline_log;
 mod peer_service;
 pub mod protocol;
 pub mod query;

@@ -17,13 +17,14 @@
 //! order in which they were asked for. What is on disk is described in `record` (one record),
 //! `frame` (one write; how a torn tail and damage are told apart), `segment` (one file) and
 //! `written` (what a run of records means, and why nothing that was dropped comes back);
-//! `recovery` judges it all at the start.
+//! `recovery` judges it all at the start, or takes the `outline` of an old segment in its place.
 
 mod disk;
 mod error;
 mod frame;
 mod group;
 mod index;
+mod outline;
 mod queue;
 mod record;
 mod recovery;
@@ -56,6 +57,7 @@ pub use self::{
     disk::{DirDisk, Disk, DiskFile},
     error::LogError,
     group::GroupLog,
+    outline::OutlineError,
     scrub::{LogDamage, LogScrub},
 };
 use self::{queue::Queue, recovery::Recovered, segment::Segments, shared::Group, shared::Inner, writer::Writer};

@@ -14,8 +14,10 @@
 //! | oldest segment missing while its entries are needed (checkpoint of the next one) | damage |
 //! | older copy of a segment that is not the newest (frame chain, no seal, early end) | damage |
 //! | older copy of the newest segment, whole sectors of the last write zeroed | not detectable here |
+//!
+//! Of a segment with an [outline](super::outline) only the length, the first frame and the seal are judged here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -24,6 +26,7 @@ use super::{
     error::LogError,
     frame::{self, FrameHeader},
     index::{GroupIndex, Location},
+    outline::Outlined,
     record::{Kind, RawRecord},
     roll::Tail,
     segment::{self, FileKind, SEAL_BYTES, SegmentHeader, Segments},
@@ -45,17 +48,30 @@ pub(crate) struct Recovered {
 
 /// Reads all segments of `segments.disk`, mends the tail and opens every file.
 pub(crate) fn recover(segments: &Segments) -> Result<Recovered, LogError> {
-    let found = list(segments)?;
+    let (found, mut outlines) = list(segments)?;
     let mut reader = Reader::default();
     let mut newest: Option<(u32, Vec<u8>)> = None;
+    // Fresh memory costs more than the reading.
+    let mut bytes = Vec::new();
     for (nth, seq) in found.iter().enumerate() {
         let file =
             segments.disk.open(&segment::name_of(*seq)).map_err(|error| LogError::io("opening a segment", &error))?;
         let len = file.len().map_err(|error| LogError::io("measuring a segment", &error))?;
-        let mut bytes = vec![0; len as usize];
-        file.pread(&mut bytes, 0).map_err(|error| LogError::io("reading a segment", &error))?;
         let is_newest = nth + 1 == found.len();
-        if reader.segment(*seq, &bytes, nth == 0, is_newest)? == Verdict::NotBegun {
+        if !is_newest
+            && outlines.contains(seq)
+            && let Some(outlined) = Outlined::read(&*segments.disk, *seq, &*file)
+        {
+            reader.outlined(*seq, len, &outlined, nth == 0)?;
+            segments.insert(*seq, file, len);
+            // So that it gets no other.
+            segments.claim_for_outline(*seq);
+            outlines.remove(seq);
+            continue;
+        }
+        bytes.resize(len as usize, 0);
+        file.pread(&mut bytes, 0).map_err(|error| LogError::io("reading a segment", &error))?;
+        if reader.begin(*seq, len, &bytes, nth == 0, is_newest)? == Verdict::NotBegun {
             segments
                 .disk
                 .remove(&segment::name_of(*seq))
@@ -64,24 +80,27 @@ pub(crate) fn recover(segments: &Segments) -> Result<Recovered, LogError> {
             tracing::info!(segment = seq, "dropped a log segment whose creation was interrupted");
             break;
         }
+        reader.frames(*seq, &bytes)?;
         segments.insert(*seq, file, len);
-        newest = Some((*seq, bytes));
+        bytes = newest.replace((*seq, bytes)).map(|(_, spent)| spent).unwrap_or_default();
     }
     let tail = match newest {
         Some((seq, bytes)) => Some(reader.mend(segments, seq, &bytes)?),
         None => None,
     };
     reader.nothing_missing(found.first().copied())?;
+    outlines.into_iter().for_each(|unused| segments.remove_outline(unused));
     Ok(Recovered { groups: reader.groups, tail })
 }
 
-/// The segments on disk, in order and without a hole; removes attempts.
-fn list(segments: &Segments) -> Result<Vec<u32>, LogError> {
+/// The segments on disk, in order and without a hole, and the outlines; removes attempts.
+fn list(segments: &Segments) -> Result<(Vec<u32>, BTreeSet<u32>), LogError> {
     let names = segments.disk.list().map_err(|error| LogError::io("listing the directory", &error))?;
-    let mut found = Vec::new();
+    let (mut found, mut outlines) = (Vec::new(), BTreeSet::new());
     for name in names {
         match segment::kind_of(&name) {
             FileKind::Segment(seq) => found.push(seq),
+            FileKind::Outline(seq) => outlines.extend([seq]),
             FileKind::Attempt => {
                 segments.disk.remove(&name).map_err(|error| LogError::io("removing an attempt", &error))?;
             }
@@ -94,12 +113,12 @@ fn list(segments: &Segments) -> Result<Vec<u32>, LogError> {
             return Err(LogError::corrupt(pair[0] + 1, 0, "the segment is missing, but later ones exist"));
         }
     }
-    Ok(found)
+    Ok((found, outlines))
 }
 
 #[derive(PartialEq, Eq)]
 enum Verdict {
-    Read,
+    Begun,
     /// Created, but the log never went on in it.
     NotBegun,
 }
@@ -119,15 +138,23 @@ struct Reader {
 }
 
 impl Reader {
-    fn segment(&mut self, seq: u32, bytes: &[u8], is_first: bool, is_newest: bool) -> Result<Verdict, LogError> {
+    /// Reads the first frame of a file of `len` bytes. Of the newest segment it needs all `bytes`.
+    fn begin(
+        &mut self,
+        seq: u32,
+        len: u64,
+        bytes: &[u8],
+        is_first: bool,
+        is_newest: bool,
+    ) -> Result<Verdict, LogError> {
         let bad = |detail: &str| LogError::corrupt(seq, 0, detail);
         let begin = frame::header_at(bytes, seq, 0).filter(|begin| begin.synced_upto == 0 && begin.seq < INDEX_END);
         let begin = begin.ok_or_else(|| bad("the segment has no valid beginning"))?;
         let body = frame::body_at(bytes, 0, &begin).map_err(bad)?;
         let header = begin_header(seq, body, &begin)?;
-        if header.capacity != bytes.len() as u64 {
-            let detail = format!("the file has {} bytes, but was created with {}", bytes.len(), header.capacity);
-            return Err(LogError::corrupt(seq, bytes.len(), detail));
+        if header.capacity != len {
+            let detail = format!("the file has {len} bytes, but was created with {}", header.capacity);
+            return Err(LogError::corrupt(seq, len as usize, detail));
         }
         if is_first {
             if seq == 1 && begin.seq != 1 {
@@ -148,8 +175,20 @@ impl Reader {
         self.checkpoints(seq, body, &begin, is_first)?;
         self.accept(0, &begin);
         self.sealed = false;
-        self.frames(seq, bytes)?;
-        Ok(Verdict::Read)
+        Ok(Verdict::Begun)
+    }
+
+    /// Takes a sealed segment from its outline.
+    fn outlined(&mut self, seq: u32, len: u64, outlined: &Outlined, is_first: bool) -> Result<(), LogError> {
+        self.begin(seq, len, &outlined.begin, is_first, false)?;
+        for line in &outlined.outline.lines {
+            let (offset, len) = (line.offset as usize, line.len as usize);
+            let record = line.record().ok_or_else(|| LogError::corrupt(seq, offset, "a record of an unknown kind"))?;
+            self.apply(seq, offset, len, &record)?;
+        }
+        self.accept(outlined.outline.seal_at as usize, &outlined.seal);
+        self.sealed = true;
+        Ok(())
     }
 
     /// Checks (or, in the first segment, takes) the state of all groups at a segment's beginning.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::disk::DiskFile;
-use super::frame::{self, FRAME_HEADER};
+use super::frame::{self, FRAME_HEADER, FrameHeader};
 use super::record::{self, Kind, RECORD_HEADER};
 use super::segment::{self, SegmentHeader};
 use super::shared::Inner;
@@ -12,6 +12,9 @@ use super::{LogError, SharedLog};
 
 /// A segment's number, and an offset in it.
 pub(crate) type Place = (u32, usize);
+
+/// Is shown the offset, header and body of each good frame, and may find fault with it.
+type Visitor<'a> = dyn FnMut(usize, &FrameHeader, &[u8]) -> Result<(), &'static str> + 'a;
 
 /// Bytes of a segment that are not what was written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,12 +63,22 @@ impl SharedLog {
 }
 
 impl LogScrub {
+    /// A pass over one sealed segment.
+    pub(super) fn of_segment(inner: Arc<Inner>, segment: u32) -> Self {
+        Self { inner, at: (segment, 0), until: (segment + 1, 0) }
+    }
+
     /// Checks about `bytes`, and one write at least. Answers how many it were; none at the end. Blocks.
     pub fn step(&mut self, bytes: usize) -> Result<Option<usize>, LogDamage> {
+        self.visit(bytes, &mut |_, _, _| Ok(()))
+    }
+
+    /// A step whose frames `each` gets to see.
+    pub(super) fn visit(&mut self, bytes: usize, each: &mut Visitor<'_>) -> Result<Option<usize>, LogDamage> {
         while self.at < self.until {
             match self.inner.segments.get(self.at.0) {
                 Some(file) => {
-                    let checked = self.frames(&*file, bytes.max(FRAME_HEADER));
+                    let checked = self.frames(&*file, bytes.max(FRAME_HEADER), each);
                     let (segment, offset) = self.at;
                     return checked.map(Some).map_err(|detail| LogDamage { segment, offset, detail });
                 }
@@ -77,7 +90,7 @@ impl LogScrub {
     }
 
     /// Moves on over good frames of one segment.
-    fn frames(&mut self, file: &dyn DiskFile, bytes: usize) -> Result<usize, String> {
+    fn frames(&mut self, file: &dyn DiskFile, bytes: usize, each: &mut Visitor<'_>) -> Result<usize, String> {
         let (segment, from) = self.at;
         let len = file.len().map_err(|error| error.to_string())?;
         let end = if segment == self.until.0 { self.until.1 } else { len as usize };
@@ -99,6 +112,7 @@ impl LogScrub {
             if self.at.1 == 0 && SegmentHeader::decode(&record::decode(body)?.0)?.capacity != len {
                 return Err("the file has another length than it was created with".into());
             }
+            each(self.at.1, &header, body)?;
             done += header.total();
             self.at.1 += header.total();
             if body.len() == RECORD_HEADER && record::decode(body)?.0.kind == Kind::Seal {

@@ -40,9 +40,14 @@ pub(crate) fn new_name_of(seq: u32) -> String {
     format!("{:016x}.new", u64::from(seq))
 }
 
+pub(crate) fn outline_name_of(seq: u32) -> String {
+    format!("{:016x}.outline", u64::from(seq))
+}
+
 /// What a file in the log's directory is.
 pub(crate) enum FileKind {
     Segment(u32),
+    Outline(u32),
     Attempt,
     Foreign,
 }
@@ -51,12 +56,11 @@ pub(crate) fn kind_of(name: &str) -> FileKind {
     if name.ends_with(".new") {
         return FileKind::Attempt;
     }
-    let seq = name
-        .strip_suffix(".seg")
-        .filter(|stem| stem.len() == 16)
-        .and_then(|stem| u64::from_str_radix(stem, 16).ok())
-        .and_then(|seq| u32::try_from(seq).ok());
-    seq.map_or(FileKind::Foreign, FileKind::Segment)
+    let seq = |suffix| {
+        let stem = name.strip_suffix(suffix).filter(|stem| stem.len() == 16)?;
+        u32::from_str_radix(stem, 16).ok()
+    };
+    seq(".seg").map(FileKind::Segment).or_else(|| seq(".outline").map(FileKind::Outline)).unwrap_or(FileKind::Foreign)
 }
 
 /// The first record of a segment.
@@ -99,12 +103,16 @@ impl SegmentHeader {
     }
 }
 
-type OpenFile = (Arc<dyn DiskFile>, u64);
+struct OpenFile {
+    file: Arc<dyn DiskFile>,
+    bytes: u64,
+    /// It has an outline, or one was tried.
+    is_outlined: bool,
+}
 
 /// All segments that are on disk, open for reading.
 pub(crate) struct Segments {
     pub(crate) disk: Arc<dyn Disk>,
-    /// Each with its length.
     files: RwLock<BTreeMap<u32, OpenFile>>,
     bytes: AtomicU64,
 }
@@ -116,13 +124,13 @@ impl Segments {
 
     pub(crate) fn insert(&self, seq: u32, file: Arc<dyn DiskFile>, bytes: u64) {
         let mut files = self.files.write();
-        files.insert(seq, (file, bytes));
+        files.insert(seq, OpenFile { file, bytes, is_outlined: false });
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         metrics::gauge!("bravo_log_segments").set(files.len() as f64);
     }
 
     pub(crate) fn get(&self, seq: u32) -> Option<Arc<dyn DiskFile>> {
-        self.files.read().get(&seq).map(|(file, _)| file.clone())
+        self.files.read().get(&seq).map(|open| open.file.clone())
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -139,11 +147,24 @@ impl Segments {
         let mut bytes = 0;
         let files = self.files.read();
         let mut newest_first = files.iter().rev().enumerate();
-        let found = newest_first.find(|(newer, (_, (_, own)))| {
-            bytes += own;
+        let found = newest_first.find(|(newer, (_, open))| {
+            bytes += open.bytes;
             *newer > 0 && bytes > bytes_max
         });
         found.map(|(_, (seq, _))| *seq)
+    }
+
+    /// The newest segment up to `last` for which no outline was tried yet. From now on it counts as tried.
+    pub(crate) fn claim_for_outline(&self, last: u32) -> Option<u32> {
+        let mut files = self.files.write();
+        let (seq, open) = files.range_mut(..=last).rfind(|(_, open)| !open.is_outlined)?;
+        open.is_outlined = true;
+        Some(*seq)
+    }
+
+    /// One that stays does no harm, and the next start tries again.
+    pub(crate) fn remove_outline(&self, seq: u32) {
+        let _ = self.disk.remove(&outline_name_of(seq));
     }
 
     /// Removes all segments below `needed`, oldest first. The directory is synced after each, because
@@ -153,10 +174,13 @@ impl Segments {
             self.disk.remove(&name_of(oldest)).map_err(|error| LogError::io("removing a segment", &error))?;
             self.disk.sync_dir().map_err(|error| LogError::io("syncing the directory", &error))?;
             let mut files = self.files.write();
-            if let Some((_, bytes)) = files.remove(&oldest) {
-                self.bytes.fetch_sub(bytes, Ordering::Relaxed);
-            }
+            let Some(removed) = files.remove(&oldest) else { continue };
+            self.bytes.fetch_sub(removed.bytes, Ordering::Relaxed);
             metrics::gauge!("bravo_log_segments").set(files.len() as f64);
+            drop(files);
+            if removed.is_outlined {
+                self.remove_outline(oldest);
+            }
         }
         Ok(())
     }

@@ -39,7 +39,7 @@ use crate::raft::group::Group;
 use crate::raft::{heartbeat, maintenance};
 use crate::router::Cluster;
 use crate::upgrade::{self, Upgrade};
-use crate::{free_log, joining, leadership, membership, reconcile};
+use crate::{free_log, joining, leadership, membership, outline_log, reconcile};
 use arrival::{Entrance, founders, peers_of};
 use disk::Disk;
 
@@ -145,7 +145,9 @@ impl ClusterNode {
         tasks.spawn_essential("replacing voters", leadership::fill_voters(cluster.clone()));
         tasks.spawn_essential("pushing definitions", reconcile::run(cluster.clone()));
         tasks.spawn_essential("following members", membership::follow_members(cluster.clone()));
-        tasks.spawn_essential("freeing the log", free_log::run(cluster.clone(), free_log::Bounds::new(config)));
+        let bounds = free_log::Bounds::new(config);
+        tasks.spawn_essential("freeing the log", free_log::run(cluster.clone(), bounds));
+        tasks.spawn_essential("outlining the log", outline_log::run(self.disk.log.clone(), bounds.usual));
         self.healing.start(cluster);
     }
 

@@ -6,10 +6,10 @@ use crate::log::{
     segment::name_of,
 };
 
-const SEGMENT: u64 = 4096;
+pub(super) const SEGMENT: u64 = 4096;
 
 /// A log of a few segments, closed, and what it holds.
-fn written() -> (MemDisk, Vec<Vec<Record>>) {
+pub(super) fn written() -> (MemDisk, Vec<Vec<Record>>) {
     let disk = MemDisk::new();
     let log = open(&disk, SEGMENT).unwrap();
     for index in 1..=30 {
@@ -23,11 +23,11 @@ fn written() -> (MemDisk, Vec<Vec<Record>>) {
     (disk, held)
 }
 
-fn held(log: &SharedLog) -> Vec<Vec<Record>> {
+pub(super) fn held(log: &SharedLog) -> Vec<Vec<Record>> {
     (1..=2).map(|id| all(&log.group(id))).collect()
 }
 
-fn segments(disk: &MemDisk) -> Vec<String> {
+pub(super) fn segments(disk: &MemDisk) -> Vec<String> {
     (1..).map(name_of).take_while(|name| disk.bytes(name).is_some()).collect()
 }
 

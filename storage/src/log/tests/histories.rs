@@ -96,6 +96,10 @@ fn step(log: &SharedLog, history: &mut History, dice: &mut Dice, term: u64) -> b
         let nobody = log.group(100 + dice.below(3) as u32);
         return append(&nobody, Vec::new()).is_ok() && append(&group, Vec::new()).is_ok();
     }
+    if dice.below(6) == 0 {
+        // It may fail as the power goes.
+        let _ = log.outline_next(0);
+    }
     let wait = dice.below(3) == 0;
     match dice.below(20) {
         0..12 => {
