@@ -19,6 +19,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer, Request, Response, SnapshotStart};
 use crate::raft::group::Group;
+use crate::raft::intake;
 use crate::raft::machine::snapshot_name;
 use crate::raft::strides::Stride;
 use crate::raft_types::alias::{self, Snapshot, SnapshotMeta};
@@ -199,7 +200,7 @@ impl Service for PeerService {
             replica.hear_of(request.vote.candidate, committed(&request), now);
             stride.pass(request.into(), replica.is_unread())
         });
-        let answers = group.raft.stream_append(requests);
+        let answers = group.raft.stream_append(intake::as_applied(requests, group.replica.clone()));
         let replica = group.replica.clone();
         let answer = move |answer: Result<_, _>| match answer {
             Ok(result) => Ok((appended(result), Grown { first: replica.condition(), new: replica.is_unread() })),

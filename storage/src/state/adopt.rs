@@ -114,7 +114,7 @@ impl StateStore {
 
     /// Rows that are being changed or removed are read faster from memory or the engine, so they stay there while they can.
     pub(super) fn must_give_up_busy_rows(&self) -> bool {
-        !self.has_room_for_keys() || self.bytes() > self.crowded()
+        !self.has_room_for_keys() || self.is_crowded()
     }
 
     fn is_worth_comparing(&self, offer: &Offer) -> bool {

@@ -53,8 +53,13 @@ impl StateStore {
         }
     }
 
+    /// Whether it holds over a quarter more than its budget. That lasts while a view is held, as for a snapshot.
+    pub fn is_crowded(&self) -> bool {
+        self.bytes() > self.crowded()
+    }
+
     /// A quarter beyond the budget.
-    pub(super) fn crowded(&self) -> u64 {
+    fn crowded(&self) -> u64 {
         self.options.memory_bytes_max.saturating_add(self.options.memory_bytes_max / 4)
     }
 

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use bravo_cluster::raft::group::Group;
+use futures_util::FutureExt;
+use metrics_exporter_prometheus::PrometheusBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -138,12 +140,46 @@ async fn beyond_its_bound_the_log_waits_for_nobody_and_a_later_snapshot_helps() 
         short_log(config);
         config.raft.catch_up_bytes_max = 2 * SEGMENT_BYTES;
     };
+    // No other test of this program has one.
+    let counted = PrometheusBuilder::new().install_recorder().unwrap();
     let nodes = Nodes::start(3, bounded).await;
     let roles @ [leader, _, late] = nodes.roles().await;
     let (sent, held) = nodes.stall_in_snapshot(roles).await;
     nodes.write(leader, 120, 100_000).await;
     until("the log is short", || nodes.files(leader, "log", "seg") <= SEGMENTS_MAX).await;
     assert!(nodes.group(leader).log_status().purged > sent);
+    assert!(counted.render().lines().any(|line| line.starts_with("bravo_raft_left_behind_total ")));
+    drop(held);
+    nodes.in_step(leader, &[late]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_log_has_outlines_from_which_a_node_starts_and_they_go_with_it() {
+    let mut nodes = Nodes::start(3, short_log).await;
+    let roles @ [leader, other, late] = nodes.roles().await;
+    let (_, held) = nodes.stall_in_snapshot(roles).await;
+    nodes.write(leader, 160, 100_000).await;
+    let outlines = |nodes: &Nodes| nodes.files(leader, "log", "outline");
+    until("old segments have outlines", || outlines(&nodes) + SEGMENTS_MAX == nodes.files(leader, "log", "seg")).await;
+    assert!(outlines(&nodes) > SEGMENTS_MAX);
+    nodes.0.stop_node(leader).await;
+    drop(held);
+    nodes.0.start_node(leader).await.unwrap();
+    nodes.in_step(other, &[leader, late]).await;
+    until("the log is short", || outlines(&nodes) == 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_applies_nothing_takes_large_entries_slowly_but_takes_them() {
+    let nodes = Nodes::start(3, |_| {}).await;
+    let [leader, _, late] = nodes.roles().await;
+    let (held, released) = tokio::sync::oneshot::channel::<()>();
+    nodes.group(late).raft.external_state_machine_request(|_| Box::pin(released.map(drop))).await.unwrap();
+    let began = Instant::now();
+    nodes.write(leader, 280, 200_000).await;
+    let last = nodes.group(leader).log_status().last;
+    until("it has them", || nodes.group(late).log_status().last >= last).await;
+    assert!(began.elapsed() >= Duration::from_secs(2), "it waits a second after each 16 MiB");
     drop(held);
     nodes.in_step(leader, &[late]).await;
 }

@@ -6,12 +6,13 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
 use bravo_model::planted::Bug;
 use bravo_storage::log::{GroupLog, LogError, LogPoint, Record};
 use bytes::{BufMut, Bytes, BytesMut};
+use futures_util::{Stream, stream};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 
@@ -24,7 +25,7 @@ use crate::raft_types::{Batch, TypeConfig};
 /// blank entry is an empty record.
 const MEMBERSHIP: u8 = 0xff;
 
-/// Most bytes that one read for replication returns.
+/// Most bytes that one read returns, to replicate or to apply them.
 const READ_BYTES_MAX: usize = 4 << 20;
 
 /// The log of one group.
@@ -63,18 +64,28 @@ impl RaftLog {
     }
 
     fn read(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
-        let start = match range.start_bound() {
-            Bound::Included(&index) => index,
-            Bound::Excluded(&index) => index + 1,
-            Bound::Unbounded => 0,
-        };
-        let end = match range.end_bound() {
-            Bound::Included(&index) => index + 1,
-            Bound::Excluded(&index) => index,
-            Bound::Unbounded => u64::MAX,
-        };
-        let records = self.log.read(start..end, bytes_max).map_err(to_io)?;
+        let records = self.log.read(indexes(range), bytes_max).map_err(to_io)?;
         records.into_iter().map(decode).collect()
+    }
+
+    /// These entries up to the log's end, each part read when the one before it was taken. They end with the first error, and
+    /// one that was purged is an error.
+    fn in_parts(&self, mut left: Range<u64>) -> impl Iterator<Item = io::Result<LogEntry>> {
+        let mut part = Vec::new().into_iter();
+        std::iter::from_fn(move || {
+            let index = left.next()?;
+            let mut next = || {
+                if part.as_slice().is_empty() {
+                    part = self.log.read(index..left.end, READ_BYTES_MAX).map_err(to_io)?.into_iter();
+                }
+                match part.next() {
+                    Some(record) if record.index == index => decode(record).map(Some),
+                    None if self.log.last().is_none_or(|last| last.index < index) => Ok(None),
+                    _ => Err(io::Error::other(format!("entry {index} is not in the log"))),
+                }
+            };
+            next().inspect_err(|_| left.start = left.end).transpose()
+        })
     }
 }
 
@@ -84,6 +95,14 @@ impl RaftLogReader<TypeConfig> for RaftLog {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         self.read(range, usize::MAX)
+    }
+
+    /// What is to be applied, which for a node that catches up may be gigabytes. openraft would read them at once.
+    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<LogEntry>> + OptionalSend
+    where
+        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        stream::iter(self.in_parts(indexes(range)))
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<LogEntry>, io::Error> {
@@ -152,6 +171,20 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
     }
 }
 
+fn indexes(range: impl RangeBounds<u64>) -> Range<u64> {
+    let start = match range.start_bound() {
+        Bound::Included(&index) => index,
+        Bound::Excluded(&index) => index + 1,
+        Bound::Unbounded => 0,
+    };
+    let end = match range.end_bound() {
+        Bound::Included(&index) => index + 1,
+        Bound::Excluded(&index) => index,
+        Bound::Unbounded => u64::MAX,
+    };
+    start..end
+}
+
 fn encode(entry: LogEntry) -> io::Result<Record> {
     let data = match entry.payload {
         EntryPayload::Blank => Bytes::new(),
@@ -192,4 +225,47 @@ fn unpack<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
 
 fn to_io(error: LogError) -> io::Error {
     io::Error::other(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use bravo_storage::log::testing::MemDisk;
+    use bravo_storage::log::{LogOptions, SharedLog};
+    use futures_util::StreamExt;
+
+    use super::*;
+
+    /// Ten entries, of which three make a part.
+    fn log() -> RaftLog {
+        let options = LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() };
+        let log = SharedLog::open_on(Arc::new(MemDisk::new()), options).unwrap().group(1);
+        let data = Bytes::from(vec![1; READ_BYTES_MAX / 4]);
+        let records = (1..=10).map(|index| Record { term: 1, index, data: data.clone() });
+        log.append(records.collect(), Box::new(drop)).unwrap();
+        RaftLog::new(log)
+    }
+
+    async fn all(entries: impl Stream<Item = io::Result<LogEntry>>) -> Vec<Option<u64>> {
+        entries.map(|entry| entry.ok().map(|entry| entry.log_id.index)).collect().await
+    }
+
+    #[tokio::test]
+    async fn entries_to_apply_are_those_of_the_range_that_the_log_has() {
+        let mut log = log();
+        for (range, expected) in [(2..9, 2..9), (8..100, 8..11), (5..5, 0..0), (11..12, 0..0)] {
+            assert_eq!(all(log.entries_stream(range).await).await, expected.map(Some).collect::<Vec<_>>());
+        }
+    }
+
+    #[tokio::test]
+    async fn entries_to_apply_are_read_a_part_at_a_time_and_none_is_skipped() {
+        for purged in [6, 10] {
+            let mut log = log();
+            let group = log.log.clone();
+            let mut entries = std::pin::pin!(log.entries_stream(1..=10).await);
+            assert_eq!(entries.next().await.unwrap().unwrap().log_id.index, 1);
+            group.purge(LogPoint { term: 1, index: purged });
+            assert_eq!(all(entries).await, [Some(2), Some(3), None]);
+        }
+    }
 }

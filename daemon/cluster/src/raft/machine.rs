@@ -8,6 +8,7 @@ mod healing;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bravo_common::telemetry::events::{BatchApplied, SnapshotMade, SnapshotPutOff};
@@ -142,6 +143,7 @@ impl Machine {
             apply_observed(&mut *state, partition, &entry, feed.is_wanted() && !self.healing.is_replaying, tracing);
         state.set_applied(index);
         state.give_back(bytes);
+        self.replica.usage.is_crowded.store(state.is_crowded(), Ordering::Relaxed);
         // An unreadable row or command was treated as absent, so the result may be wrong and must not be answered.
         state.health().map_err(|error| self.replica.fail(error))?;
         let (now, next_due) = (bravo_model::view::now(&*state), bravo_model::view::next_due(&*state));

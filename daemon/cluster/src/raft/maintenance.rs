@@ -1,7 +1,7 @@
 //! Keeps the state in memory within its bounds, and the log behind the last snapshot short.
 
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bravo_common::time::next_beat;
@@ -30,6 +30,8 @@ const ENTRY_LOAD_MAX: Duration = Duration::from_millis(50);
 pub(super) struct Usage {
     /// Bytes held in memory, as of the last maintenance.
     bytes: AtomicU64,
+    /// They were well beyond the budget after the last entry. Who asks need not wait for the rows' lock.
+    pub(super) is_crowded: AtomicBool,
     /// Nanoseconds spent on applying entries, of each at most [`ENTRY_LOAD_MAX`].
     busy_ns: AtomicU64,
     /// Bytes of entries applied since the last snapshot was begun.

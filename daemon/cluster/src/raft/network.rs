@@ -15,8 +15,9 @@ use openraft::raft::{AppendEntriesResponse, SnapshotResponse, StreamAppendError,
 use openraft::{AnyError, OptionalSend};
 
 use super::moment::Moment;
-use super::pace::pace;
+use super::pace::{pace, size};
 use super::replica::Replica;
+use super::window;
 use crate::members::Member;
 use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer, SnapshotHead, SnapshotStart};
 use crate::raft_types::TypeConfig;
@@ -28,9 +29,6 @@ use crate::raft_types::stored::messages::taken;
 use crate::transport::mux::Mux;
 use crate::transport::peer::{Peer, read_answer};
 use crate::transport::{self, Transport, TransportError};
-
-/// Append requests under way to one follower in one group.
-const PIPELINE_MAX: usize = 32;
 
 /// A voter may have heard the leader so much later than this node did, and refuses a pre-vote for that much longer.
 const HEARD_LATER_MAX: Duration = Duration::from_millis(100);
@@ -134,32 +132,32 @@ impl Network {
         let input = pace(input, node, replica.leadership.followers.clone());
         // Each request is queued on the stream as it is pulled, so their order is kept; the
         // answers are awaited in the same order.
-        let answers = input
-            .map(move |request| {
-                let (term, at) = (request.vote.leader_id.term, Moment::now());
-                let append = Append { request: request.into(), now: replica.clock.tell() };
-                let sent = transport::pack(&append).and_then(|body| stream.send(body));
-                let replica = replica.clone();
-                async move {
-                    let answer = sent.map_err(|e| rpc(&e))?.await.map_err(|_| rpc(&TransportError::Closed))?;
-                    match transport::unpack::<AppendAnswer>(&answer).map_err(|e| rpc(&e))? {
-                        Ok((result, Grown { first: condition, new: is_unread })) => {
-                            replica.note_condition(node, condition, at.elapsed());
-                            let result = taken(result);
-                            if let Ok(last) = result {
-                                let followers = &replica.leadership.followers;
-                                followers.follows(node, term, at);
-                                last.into_iter().for_each(|last| followers.answered(node, last, is_unread));
-                            }
-                            Ok(result)
+        let requests = input.map(move |request| {
+            let (term, at) = (request.vote.leader_id.term, Moment::now());
+            let bytes = request.entries.iter().map(size).sum();
+            let append = Append { request: request.into(), now: replica.clock.tell() };
+            let sent = transport::pack(&append).and_then(|body| stream.send(body));
+            let replica = replica.clone();
+            let answer = async move {
+                let answer = sent.map_err(|e| rpc(&e))?.await.map_err(|_| rpc(&TransportError::Closed))?;
+                match transport::unpack::<AppendAnswer>(&answer).map_err(|e| rpc(&e))? {
+                    Ok((result, Grown { first: condition, new: is_unread })) => {
+                        replica.note_condition(node, condition, at.elapsed());
+                        let result = taken(result);
+                        if let Ok(last) = result {
+                            let followers = &replica.leadership.followers;
+                            followers.follows(node, term, at);
+                            last.into_iter().for_each(|last| followers.answered(node, last, is_unread));
                         }
-                        Err(detail) => Err(RpcError::Network(NetworkError::new(&AnyError::error(detail)))),
+                        Ok(result)
                     }
+                    Err(detail) => Err(RpcError::Network(NetworkError::new(&AnyError::error(detail)))),
                 }
-            })
-            .buffered(PIPELINE_MAX);
+            };
+            (bytes, answer)
+        });
         let too_slow = || Err(RpcError::Network(NetworkError::new(&AnyError::error("the log cannot wait for it"))));
-        Ok(self.replica.lagging.until_left_behind(node, answers, too_slow))
+        Ok(self.replica.lagging.until_left_behind(node, window::answers(requests), too_slow))
     }
 
     /// The damage of a replica that is set aside must not spread.

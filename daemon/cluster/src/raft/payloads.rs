@@ -85,7 +85,7 @@ impl Replica {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::path::Path;
     use std::sync::Arc;
 
@@ -98,7 +98,7 @@ mod tests {
     use crate::events::Feed;
     use crate::raft::effects::Effects;
 
-    async fn replica(dir: &Path) -> Arc<Replica> {
+    pub(in crate::raft) async fn replica(dir: &Path) -> Arc<Replica> {
         let rows = StateStore::new(Arc::new(MemoryEngine::new()), StateOptions::default());
         let cache = PayloadCache::open(dir, CacheOptions { disk_bytes: 0, ..CacheOptions::default() }).await.unwrap();
         Replica::new(1, 1, rows, cache, Effects::new().0, Arc::new(Feed::new(1)), DiskSpace::new(dir, dir, 0))
