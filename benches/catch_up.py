@@ -1,10 +1,12 @@
 """How a node catches up with a large backlog that goes on growing. Needs Linux.
 
-python3 benches/catch_up.py FOLDER_OF_PROGRAMS [--jobs N] [--rate N] [--away S] [--patience S] [--port N]
+python3 benches/catch_up.py FOLDER_OF_PROGRAMS [--jobs N] [--rate N] [--away S] [--held MIB] [--patience S] [--port N]
 """
 
 import argparse
 import base64
+import json
+import os
 import random
 import subprocess
 import time
@@ -52,9 +54,21 @@ def is_in_step(cluster: Cluster) -> bool:
     return applied(cluster.urls[1]) <= applied(cluster.urls[LATE]) + BEHIND_MAX
 
 
+def log_of(cluster: Cluster, id: int) -> Path:
+    return cluster.folder / f"data-{id}" / "log"
+
+
+def logs_mib(cluster: Cluster) -> dict[int, int]:
+    return {id: len(list(log_of(cluster, id).glob("*.seg"))) * 64 for id in cluster.urls}
+
+
 def log_mib(cluster: Cluster) -> int:
     """The longest log of any node."""
-    return max(len(list(log.glob("*.seg"))) for log in cluster.folder.glob("data-*/log")) * 64
+    return max(logs_mib(cluster).values())
+
+
+def waiting(cluster: Cluster) -> int:
+    return int(json.loads(read(f"{cluster.urls[1]}/api/v1/queues/{QUEUE}"))["ready"])
 
 
 def number(file: Path, name: str) -> int:
@@ -63,7 +77,7 @@ def number(file: Path, name: str) -> int:
 
 
 def comes_back(cluster: Cluster, patience: int) -> str:
-    began, longest = time.monotonic(), 0
+    jobs, began, longest = waiting(cluster), time.monotonic(), 0
     cluster.start(LATE)
     while not (has_caught_up := is_in_step(cluster)) and time.monotonic() < began + patience:
         longest = max(longest, log_mib(cluster))
@@ -71,7 +85,33 @@ def comes_back(cluster: Cluster, patience: int) -> str:
     took, process = time.monotonic() - began, Path(f"/proc/{cluster.nodes[LATE].pid}")
     written, memory = number(process / "io", "write_bytes:") >> 20, number(process / "status", "VmHWM:") >> 10
     state = "in step" if has_caught_up else "still behind"
-    return f"{state} after {took:.1f} s; it wrote {written} MiB, in {memory} MiB of memory; longest log {longest} MiB"
+    return (
+        f"{state} after {took:.1f} s; it wrote {written} MiB, in {memory} MiB of memory; longest log {longest} MiB; "
+        f"{(waiting(cluster) - jobs) / took:.0f} jobs/s came"
+    )
+
+
+def hold(cluster: Cluster, mib: int, patience: int) -> None:
+    """Stops the node once it is in step, and adds jobs until the log that waits for it is so long."""
+    while not is_in_step(cluster):
+        time.sleep(0.2)
+    cluster.stop(LATE)
+    deadline = time.monotonic() + patience
+    with ThreadPoolExecutor(4) as threads:
+        while log_mib(cluster) < mib:
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"the log has only {log_mib(cluster)} MiB")
+            list(threads.map(lambda _: add(cluster), range(100)))
+
+
+def starts(cluster: Cluster) -> str:
+    """The node with the longest log, as after a reboot: none of that is in the page cache."""
+    id, mib = max(logs_mib(cluster).items(), key=lambda log: log[1])
+    for path in log_of(cluster, id).iterdir():
+        with path.open("rb") as file:
+            os.fdatasync(file)
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    return f"a node that holds {mib} MiB of log is ready {cluster.restart_s(id):.1f} s after kill -9"
 
 
 def main() -> None:
@@ -80,6 +120,7 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=10_000_000)
     parser.add_argument("--rate", type=int, default=30_000, help="jobs a second that come meanwhile")
     parser.add_argument("--away", type=int, default=20, help="seconds")
+    parser.add_argument("--held", type=int, help="MiB; also with a node away until its leader's log is so long")
     parser.add_argument("--patience", type=int, default=120, help="seconds")
     parser.add_argument("--port", type=int, default=17700)
     args = parser.parse_args()
@@ -93,12 +134,16 @@ def main() -> None:
         print(f"{args.jobs} jobs: disk {cluster.disk_mib()} MiB, longest log {longest} MiB", flush=True)
         with growing(cluster, args.rate):
             print("a node that missed them all is", comes_back(cluster, args.patience), flush=True)
-        while not is_in_step(cluster):
-            time.sleep(0.2)
-        cluster.stop(LATE)
+        hold(cluster, 0, args.patience)
         with growing(cluster, args.rate):
             time.sleep(args.away)
             print(f"one that missed {args.away} s is", comes_back(cluster, args.patience), flush=True)
+        if args.held:
+            hold(cluster, args.held, 4 * args.patience)
+            with growing(cluster, args.rate):
+                print(f"one that missed {args.held} MiB is", comes_back(cluster, args.patience), flush=True)
+            hold(cluster, args.held, 4 * args.patience)
+            print(starts(cluster), flush=True)
 
 
 if __name__ == "__main__":
