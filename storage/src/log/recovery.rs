@@ -46,12 +46,12 @@ pub(crate) struct Recovered {
     pub(crate) tail: Option<Tail>,
 }
 
-/// Reads all segments of `segments.disk`, mends the tail and opens every file.
+/// Reads all segments of `segments.disk` or their outlines, mends the tail and opens every file.
 pub(crate) fn recover(segments: &Segments) -> Result<Recovered, LogError> {
     let (found, mut outlines) = list(segments)?;
     let mut reader = Reader::default();
     let mut newest: Option<(u32, Vec<u8>)> = None;
-    // Fresh memory costs more than the reading.
+    // Takes turns with the buffer in `newest`, since fresh memory for each segment costs more than reading it.
     let mut bytes = Vec::new();
     for (nth, seq) in found.iter().enumerate() {
         let file =

@@ -32,6 +32,7 @@ pub(crate) fn as_applied(
         if let Some(due) = intake.due_before(&request)
             && !(gets_to(&replica, due).await && (is_news(&request) || gets_room(&replica).await))
         {
+            // One of the waits has stalled. Counting anew lets as many bytes through before the next.
             intake = Intake::default();
         }
         Some((request, (requests, replica, intake)))

@@ -30,7 +30,7 @@ const ENTRY_LOAD_MAX: Duration = Duration::from_millis(50);
 pub(super) struct Usage {
     /// Bytes held in memory, as of the last maintenance.
     bytes: AtomicU64,
-    /// They were well beyond the budget after the last entry. Who asks need not wait for the rows' lock.
+    /// Whether the state was well beyond its budget after the last entry. Kept here, so that asking takes no lock.
     pub(super) is_crowded: AtomicBool,
     /// Nanoseconds spent on applying entries, of each at most [`ENTRY_LOAD_MAX`].
     busy_ns: AtomicU64,
