@@ -1,11 +1,12 @@
-//! What one job costs in the state machine: enqueue, lease and ack in batches of 64 over an ordered map.
+//! What one job costs in the state machine: enqueue, lease and ack in batches of 64 over an ordered map, and a tick.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
 
-use bravo_benches::{enqueue, name};
-use bravo_model::command::{Ack, Lease};
-use bravo_model::{Command, Entry, Envelope, Key, Reply, Value, apply};
+use bravo_benches::{enqueue, job, name};
+use bravo_model::command::{Ack, Lease, NewJob, When};
+use bravo_model::rules::{self, Rules};
+use bravo_model::{Command, Entry, Envelope, Key, Reply, Value, apply, limits};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 
 const JOBS: u32 = 64;
@@ -51,5 +52,32 @@ fn benches(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches);
+/// Ticks have long been behind a crowd of delayed jobs, and 500 of another queue have become due since.
+fn amid_a_crowd(rules: u32) -> Rows {
+    let mut rows = Rows::new();
+    one(&mut rows, 1_000, Command::Raise(Rules::of_number(rules)));
+    let delayed = |queue, at| NewJob { queue: name(queue), run_at: Some(When::At(at)), ..job(256) };
+    for _ in 0..40 {
+        one(&mut rows, 1_000, Command::Enqueue(vec![delayed("crowd", 2_000); limits::SWEEP_MAX as usize]));
+    }
+    one(&mut rows, 1_000, Command::Enqueue(vec![delayed("other", 3_000); 500]));
+    for _ in 0..35 {
+        one(&mut rows, 2_000, Command::Tick);
+    }
+    rows
+}
+
+fn ticks(c: &mut Criterion) {
+    let mut group = c.benchmark_group("tick amid a crowd");
+    group.throughput(Throughput::Elements(u64::from(limits::SWEEP_MAX))).sample_size(20);
+    for (way, rules) in [("in order", rules::OVERTAKING - 1), ("half of the rows overtake", rules::OVERTAKING)] {
+        let rows = amid_a_crowd(rules);
+        group.bench_function(way, |b| {
+            b.iter_batched_ref(|| rows.clone(), |rows| one(rows, 4_000, Command::Tick), BatchSize::PerIteration);
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(all, benches, ticks);
 criterion_main!(all);

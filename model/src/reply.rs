@@ -108,6 +108,13 @@ pub enum Reply {
     },
     /// Where the first call under this key was sent.
     Placed(crate::placement::Plan),
+    /// A part of a queue's dead jobs was looked at.
+    Redriven {
+        /// Jobs that were put back.
+        done: u64,
+        /// The seq to go on from, if there are more.
+        next: Option<u64>,
+    },
 }
 
 /// A lease as it was when it was given out, in whatever partition.

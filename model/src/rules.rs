@@ -18,6 +18,7 @@
 //! | 10 | releases of unique keys are noted, and carried out later; the pieces of snapshots may have additions |
 //! | 11 | no other rows; those additions may replace and remove rows |
 //! | 12 | no other rows; pieces and additions may have the hashes of their keys |
+//! | 13 | what becomes due after a crowd of due rows overtakes it; a redrive goes on where it was |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -30,8 +31,10 @@ use crate::table;
 use crate::txn::Read;
 
 /// The first version of bravod that knows each of the rules, from 1 on.
-const VERSIONS: [&str; 12] =
-    ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0"];
+const VERSIONS: [&str; 13] = [
+    "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0",
+    "0.13.0",
+];
 
 /// The oldest rules that this build still applies.
 pub const OLDEST: u32 = 1;
@@ -96,6 +99,12 @@ pub const REVISIONS: u32 = 11;
 /// From these rules on no node goes back to a version that cannot open snapshots with the hashes of keys.
 pub const KEY_HASHES: u32 = 12;
 
+/// From these rules on what becomes due after a crowd of due rows overtakes it.
+pub const OVERTAKING: u32 = 13;
+
+/// From these rules on a redrive goes on where it was.
+pub const REDRIVE_FROM: u32 = 13;
+
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;
 /// The last command of rules 2.
@@ -106,6 +115,8 @@ const SET_LINK_SECRET: u32 = 68;
 const LAST_OF_RULES_5: u32 = 75;
 /// The last command of rules 6.
 const LAST_OF_RULES_6: u32 = 77;
+/// The last command of rules 13.
+const LAST_OF_RULES_13: u32 = 78;
 
 /// The rules of one group, as they are kept there; none: the first ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -166,6 +177,7 @@ pub(crate) fn of_command(number: u32) -> Option<u32> {
         number if number <= SET_LINK_SECRET => Some(RUNS),
         number if number <= LAST_OF_RULES_5 => Some(ATTRIBUTES),
         number if number <= LAST_OF_RULES_6 => Some(PLACEMENT),
+        number if number <= LAST_OF_RULES_13 => Some(REDRIVE_FROM),
         _ => None,
     }
 }

@@ -34,6 +34,7 @@
 //! | 30 DUE | time 01 seq | - | one per job that time will change |
 //! | 30 DUE | time 02 #q h16(project, key) | - | as the unique window |
 //! | 30 DUE | time 03 idempotency key | - | as the kept answer |
+//! | 0c OVERTAKING | - | how long ticks are behind, and where their second reader is | while they are, from rules 13 on |
 //! | 40 UNIQUE | #q h16(project, key) | [`Unique`] | until the job is final, or its window ends |
 //! | 43 RELEASED | #q h16(project, key) | what ended for the key, and UNIQUE does not show yet | until the sweep comes by |
 //! | 0b UNIQUES | - | how many rows both have, and where that sweep is | for ever, from rules 10 on |
@@ -200,6 +201,7 @@ pub mod tag {
     pub const RULES: u8 = 0x09;
     pub const PAUSED: u8 = 0x0a;
     pub const UNIQUES: u8 = 0x0b;
+    pub const OVERTAKING: u8 = 0x0c;
     pub const JOB: u8 = 0x10;
     pub const PAYLOAD: u8 = 0x11;
     pub const RESULT: u8 = 0x12;

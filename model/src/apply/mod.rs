@@ -18,6 +18,7 @@ mod lease;
 mod lend;
 mod lifecycle;
 mod nack;
+mod overtake;
 mod pause;
 mod placement;
 mod purge;
@@ -218,6 +219,7 @@ impl State<'_> {
             Command::RetryWorkflowFrom { seq, task } => self.retry_workflow(seq, Some(&task)),
             Command::PutPlacement { rules, expected } => self.put_placement(rules, expected),
             Command::BeginPlaced(plan) => Ok(Reply::Placed(plan)),
+            Command::RedriveFrom { queue, from } => Ok(self.redrive_from(&queue, from)),
         }
     }
 

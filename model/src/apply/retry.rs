@@ -39,33 +39,46 @@ impl State<'_> {
         Ok(Reply::State(self.put_back(&old)))
     }
 
-    /// Dead jobs whose unique key another job holds stay dead, and so do steps of workflows: these are tried again
-    /// with their workflow.
+    /// Before rules 13 each round begins at the front, and gives up after many jobs that stay dead.
     pub(super) fn redrive(&mut self, name: &Name) -> Reply {
-        let Some(number) = self.known(name) else { return Reply::Swept { done: 0, more: false } };
-        let mut from = table::state(number, JobState::Dead, 0);
-        let to = table::state(number, JobState::Cancelled, 0);
-        let (mut done, mut seen) = (0, 0);
-        while done == 0 && seen < limits::LIST_SCAN_MAX {
-            let mut dead = Vec::new();
-            self.rows().scan(&from, &to, &mut |key, _| {
-                dead.push(table::last_u64(key));
-                dead.len() < limits::SWEEP_MAX as usize
-            });
-            let Some(last) = dead.last() else { break };
-            from = table::state(number, JobState::Dead, last.saturating_add(1));
-            seen += dead.len();
-            for seq in dead {
-                if let Some(old) = self.job(seq)
-                    && old.workflow.is_none()
-                    && self.rival(&old).is_none()
-                {
-                    self.put_back(&old);
-                    done += 1;
-                }
+        let mut from = 0;
+        for _ in 0..limits::LIST_SCAN_MAX / limits::SWEEP_MAX as usize {
+            match self.redrive_some(name, from) {
+                (0, Some(next)) => from = next,
+                (done, next) => return Reply::Swept { done, more: next.is_some() },
             }
         }
-        Reply::Swept { done, more: done > 0 && self.rows().first(&from, &to).is_some() }
+        Reply::Swept { done: 0, more: false }
+    }
+
+    pub(super) fn redrive_from(&mut self, name: &Name, from: u64) -> Reply {
+        let (done, next) = self.redrive_some(name, from);
+        Reply::Redriven { done, next }
+    }
+
+    /// How many were put back, and the first dead job that was not looked at. Dead jobs whose unique key another job holds
+    /// stay dead, and so do steps of workflows: these are tried again with their workflow.
+    fn redrive_some(&mut self, name: &Name, from: u64) -> (u64, Option<u64>) {
+        let Some(number) = self.known(name) else { return (0, None) };
+        let (dead_from, to) =
+            (|seq| table::state(number, JobState::Dead, seq), table::state(number, JobState::Cancelled, 0));
+        let mut dead = Vec::new();
+        self.rows().scan(&dead_from(from), &to, &mut |key, _| {
+            dead.push(table::last_u64(key));
+            dead.len() < limits::SWEEP_MAX as usize
+        });
+        let mut done = 0;
+        for seq in &dead {
+            if let Some(old) = self.job(*seq)
+                && old.workflow.is_none()
+                && self.rival(&old).is_none()
+            {
+                self.put_back(&old);
+                done += 1;
+            }
+        }
+        let next = dead.last().and_then(|last| self.rows().first(&dead_from(last.saturating_add(1)), &to));
+        (done, next.map(|(key, _)| table::last_u64(&key)))
     }
 
     pub(super) fn put_back(&mut self, old: &Job) -> JobState {
@@ -86,9 +99,9 @@ impl State<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::command::{Command, When};
-    use crate::testing::{World, name, refusal};
-    use crate::{Code, JobState, Reply};
+    use crate::command::{Command, NewJob, When};
+    use crate::testing::{World, name, new_job, refusal};
+    use crate::{Code, JobState, Reply, limits, rules};
 
     #[test]
     fn a_step_of_a_workflow_is_not_put_back_without_it() {
@@ -151,24 +164,58 @@ mod tests {
         assert_eq!(world.add(|job| job.unique_key = Some("k".into())), first);
     }
 
+    fn add_dead(world: &mut World, jobs: usize, job: &NewJob) {
+        let job = NewJob { deadline: Some(When::In(1)), ..job.clone() };
+        for batch in vec![job; jobs].chunks(1_000) {
+            world.ask(Command::Enqueue(batch.to_vec()));
+        }
+        world.tick(1);
+    }
+
     #[test]
     fn a_redrive_puts_all_dead_jobs_back_a_thousand_at_a_time() {
         let mut world = World::new();
-        for _ in 0..2 {
-            let jobs = vec![crate::testing::new_job(); 600];
-            world.ask(Command::Enqueue(jobs));
-        }
-        let seqs = [world.lease(1_000), world.lease(1_000)].concat();
-        let nack = |seq: &u64| {
-            let (seq, error, retry_in_ms) = (*seq, None, None);
-            crate::command::Nack { seq, token: 1, error, retry_in_ms, dead: true, released: false }
-        };
-        for seqs in seqs.chunks(1_000) {
-            world.ask(Command::Nack(seqs.iter().map(nack).collect()));
-        }
+        add_dead(&mut world, 1_200, &new_job());
         assert_eq!(world.ask(Command::Redrive(name("q"))), Reply::Swept { done: 1_000, more: true });
         assert_eq!(world.ask(Command::Redrive(name("q"))), Reply::Swept { done: 200, more: false });
         assert_eq!(world.ask(Command::Redrive(name("nowhere"))), Reply::Swept { done: 0, more: false });
         assert_eq!(world.lease(1_000).len(), 1_000);
+    }
+
+    fn redrive_from(world: &mut World, queue: &str, from: u64) -> (u64, Option<u64>) {
+        match world.ask(Command::RedriveFrom { queue: name(queue), from }) {
+            Reply::Redriven { done, next } => (done, next),
+            reply => panic!("{reply:?}"),
+        }
+    }
+
+    #[test]
+    fn a_redrive_that_goes_on_where_it_was_gets_past_any_number_of_jobs_that_stay_dead() {
+        let mut world = World::new();
+        world.raise(rules::REDRIVE_FROM);
+        world.check = false;
+        add_dead(&mut world, limits::LIST_SCAN_MAX, &NewJob { workflow: Some(name("w1-7")), ..new_job() });
+        add_dead(&mut world, 3, &new_job());
+        assert_eq!(world.ask(Command::Redrive(name("q"))), Reply::Swept { done: 0, more: false });
+        let mut from = 0;
+        for _ in 0..limits::LIST_SCAN_MAX / 1_000 {
+            let (0, Some(next)) = redrive_from(&mut world, "q", from) else { panic!("they stay dead") };
+            from = next;
+        }
+        assert_eq!(redrive_from(&mut world, "q", from), (3, None));
+        assert_eq!(world.lease(9).len(), 3);
+        assert_eq!(redrive_from(&mut world, "nowhere", 0), (0, None));
+    }
+
+    #[test]
+    fn a_job_that_dies_again_during_such_a_redrive_is_put_back_once() {
+        let mut world = World::new();
+        world.raise(rules::REDRIVE_FROM);
+        add_dead(&mut world, 1_200, &new_job());
+        let (1_000, Some(next)) = redrive_from(&mut world, "q", 0) else { panic!("a full round") };
+        let [again] = world.lease(1)[..] else { panic!("a job") };
+        world.nack(again, None, true).expect("dead");
+        assert_eq!(redrive_from(&mut world, "q", next), (200, None));
+        assert_eq!(world.state(again), Some(JobState::Dead));
     }
 }

@@ -17,26 +17,45 @@ impl State<'_> {
         if self.paused {
             return Reply::Swept { done: 0, more: false };
         }
-        let to = table::due(self.now().saturating_add(1), 0, &[]);
-        let from = table::due(0, 0, &[]);
-        let mut rows: Vec<Key> = Vec::new();
-        self.rows().scan(&from, &to, &mut |key, _| {
+        let front = self.due_rows(&table::due(0, 0, &[]), &self.not_yet_due(), limits::SWEEP_MAX as usize);
+        let (done, left) = if self.rules >= rules::OVERTAKING {
+            self.tick_with_overtaking(&front)
+        } else {
+            (self.do_in_order(&front), self.first_due())
+        };
+        Reply::Swept { done: done as u64, more: left.is_some() }
+    }
+
+    fn not_yet_due(&self) -> Key {
+        table::due(self.now().saturating_add(1), 0, &[])
+    }
+
+    pub(super) fn first_due(&self) -> Option<Key> {
+        self.rows().first(&table::due(0, 0, &[]), &self.not_yet_due()).map(|(key, _)| key)
+    }
+
+    pub(super) fn due_rows(&self, from: &Key, to: &Key, most: usize) -> Vec<Key> {
+        let mut rows = Vec::new();
+        self.rows().scan(from, to, &mut |key, _| {
             rows.push(*key);
-            rows.len() < limits::SWEEP_MAX as usize
+            rows.len() < most
         });
-        let mut done = 0;
-        for key in &rows {
+        rows
+    }
+
+    /// Does the first of these rows, and as many more as the command has room for; how many.
+    pub(super) fn do_in_order(&mut self, rows: &[Key]) -> usize {
+        for (done, key) in rows.iter().enumerate() {
             // A thousand schedules may each start a large workflow at the same hour.
-            if self.has_done_enough() {
-                break;
+            if done > 0 && self.has_done_enough() {
+                return done;
             }
             if self.do_due(key).is_none() {
                 // Done with, or damaged: it must not block the front.
                 self.txn.delete(key);
             }
-            done += 1;
         }
-        Reply::Swept { done, more: self.rows().first(&from, &to).is_some() }
+        rows.len()
     }
 
     /// Does what a row asks for; none: the row is to be deleted (a job moves its own).

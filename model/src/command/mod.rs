@@ -314,6 +314,13 @@ pub enum Command {
     },
     /// Rules 6: as [`Command::Begin`], for a call whose work goes where placement rules say.
     BeginPlaced(placement::Plan),
+    /// Rules 13: as [`Command::Redrive`], but it goes on where the last one stopped, and looks at each job once.
+    RedriveFrom {
+        /// The queue.
+        queue: Name,
+        /// The lowest seq to look at.
+        from: u64,
+    },
 }
 
 /// What a template makes of the input of a sub-workflow.

@@ -39,6 +39,7 @@ fn commands_keep_their_numbers() {
         (75, Command::ScalingEvents(crate::scaling_event::Change::Score(Vec::new()))),
         (76, Command::PutPlacement { rules: Vec::new(), expected: None }),
         (77, Command::BeginPlaced(placement::Plan { number: 0, partitions: Vec::new() })),
+        (78, Command::RedriveFrom { queue: name("q"), from: 0 }),
     ];
     for (number, command) in numbered {
         let bytes = Envelope::plain(command.clone()).encode();

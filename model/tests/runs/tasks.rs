@@ -7,7 +7,7 @@ use bravo_model::command::{Ack, Command, Entry, Lease, Nack};
 use bravo_model::rules::Rules;
 use bravo_model::run::{Journal, NewChild, NewEntry, NewWait, On, Park, Spawn, Tell, What};
 use bravo_model::workflow::{Action, Compensate, NewTask, NewWorkflow, Plan, Status};
-use bravo_model::{Envelope, Job, JobState, Key, Reply, Value, apply, invariant, view};
+use bravo_model::{Envelope, Job, JobState, Key, Reply, Value, apply, invariant, limits, table, view};
 
 use crate::{Dice, json, name, new_job, waiting_task};
 
@@ -62,6 +62,17 @@ impl Flow {
     fn pass(&mut self, ms: u64) {
         self.now += ms;
         while matches!(self.ask(Command::Tick), Reply::Swept { more: true, .. }) {}
+    }
+
+    /// One tick while a crowd holds the front, and all that is due before `from` with it.
+    fn pass_beyond_a_crowd(&mut self, ms: u64, from: u64) {
+        self.now += ms;
+        let crowd = || (0..limits::SWEEP_MAX).map(|n| table::due(0, 0, &n.to_be_bytes()));
+        self.rows.extend(crowd().map(|key| (key, Value::new())));
+        let overtaking = postcard::to_allocvec(&(Some(table::due(from, 0, &[]).as_slice()), 0, 0)).expect("encoded");
+        self.rows.insert(Key::new(&[table::tag::OVERTAKING]), overtaking.into());
+        self.ask(Command::Tick);
+        crowd().for_each(|key| drop(self.rows.remove(&key)));
     }
 
     fn lease(&mut self, queue: &str) -> Option<u64> {
@@ -211,11 +222,12 @@ fn by_earlier_rules_a_stopped_run_ends_at_once_and_a_retry_makes_another() {
     assert!(flow.lease("a").is_some_and(|new| new != run));
 }
 
-/// Whatever was done to it, a workflow succeeds once its workers do, with one more retry if it had failed.
+/// Whatever was done to it, a workflow succeeds once its workers do, with one more retry if it had failed. In the last
+/// third of the histories, what is due overtakes what was due before.
 #[test]
 fn random_histories_of_runs_in_a_workflow_keep_the_invariants_and_can_end_well() {
     const QUEUES: [&str; 5] = ["a", "b", "c", "children", "undo"];
-    for seed in 1..=1_000 {
+    for seed in 1..=1_500 {
         let mut dice = Dice(seed);
         let first = if dice.below(2) == 0 { undone(task("a")) } else { task("a") };
         let late = NewTask { timeout_ms: Some(40_000), ..task("b") };
@@ -225,7 +237,7 @@ fn random_histories_of_runs_in_a_workflow_keep_the_invariants_and_can_end_well()
         for _ in 0..50 {
             jobs.extend(flow.lease(QUEUES[dice.below(5) as usize]));
             let Some(&job) = jobs.iter().rev().nth(dice.below(3) as usize) else { continue };
-            let is_held = flow.job(job).state == JobState::Leased;
+            let is_held = flow.job(job).lease_expires_at.is_some_and(|end| end > flow.now);
             match dice.below(14) {
                 0 | 1 if is_held => flow.write(job, &format!("k{}", dice.below(4))),
                 2..=4 if is_held => flow.park(job, dice.below(2) == 0),
@@ -235,6 +247,7 @@ fn random_histories_of_runs_in_a_workflow_keep_the_invariants_and_can_end_well()
                 8 => flow.go(job),
                 9 => drop(flow.ask(Command::CancelWorkflow(flow.seq))),
                 10 => drop(flow.ask(Command::PauseWorkflow { seq: flow.seq, paused: dice.below(2) == 0 })),
+                11 if seed > 1_000 => flow.pass_beyond_a_crowd(25_000, flow.now + dice.below(25_000)),
                 11 => flow.pass([0, 25_000][dice.below(2) as usize]),
                 _ => _ = flow.retry(),
             }

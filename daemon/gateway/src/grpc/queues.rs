@@ -3,12 +3,13 @@
 use bravo_api::convert::{queues as checked, reads};
 use bravo_api::problem::status_of;
 use bravo_api::proto::{self, queues_server::Queues};
-use bravo_model::{Command, Name};
+use bravo_model::Name;
 use tonic::{Request, Response, Status};
 
 use super::implement::implement;
 use super::{Api, call_of, digest, unary};
 use crate::service::queues::{self, Switch};
+use crate::service::sweep::{Sweep, sweep};
 
 implement!(
     /// Definitions and switches of queues.
@@ -57,14 +58,14 @@ implement!(
         }
 
         async fn purge(&self, request: Request<proto::QueueRequest>) -> Result<Response<proto::SweepResponse>, Status> {
-            self.sweep(request, Command::Purge).await
+            self.sweep(request, Sweep::Purge).await
         }
 
         async fn redrive(
             &self,
             request: Request<proto::QueueRequest>,
         ) -> Result<Response<proto::SweepResponse>, Status> {
-            self.sweep(request, Command::Redrive).await
+            self.sweep(request, Sweep::Redrive).await
         }
 
         async fn delete(
@@ -96,12 +97,12 @@ impl Api {
     async fn sweep(
         &self,
         request: Request<proto::QueueRequest>,
-        command: fn(Name) -> Command,
+        what: Sweep,
     ) -> Result<Response<proto::SweepResponse>, Status> {
         let call = call_of(&request)?;
         let name = name(&request.into_inner().name)?;
         unary(&call, async {
-            let count = queues::sweep(&self.app, &call, &name, command).await?;
+            let count = sweep(&self.app, &call, &name, what).await?;
             Ok(proto::SweepResponse { count })
         })
         .await

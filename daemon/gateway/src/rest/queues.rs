@@ -7,7 +7,6 @@ use axum::response::IntoResponse;
 use bravo_api::convert::reads;
 use bravo_api::json::{self, ListQueuesQuery, PurgeAnswer, QueueAnswer, QueueConfigBody, QueueListAnswer};
 use bravo_api::json::{QueueSwitchesAnswer, ReadQuery, RedriveAnswer};
-use bravo_model::Command;
 use http::StatusCode;
 
 use super::extract::{Asked, Queue};
@@ -17,6 +16,7 @@ use crate::call::Call;
 use crate::paths;
 use crate::problem::{self, Answered};
 use crate::service::queues::{self, Switch};
+use crate::service::sweep::{Sweep, sweep};
 
 /// Create a queue or replace its whole configuration.
 #[utoipa::path(
@@ -119,7 +119,7 @@ async fn switch(State(app): State<Arc<App>>, call: Call, Queue(name): Queue, swi
     responses((status = 200, description = "How many.", body = PurgeAnswer)),
 )]
 pub(super) async fn purge(State(app): State<Arc<App>>, call: Call, Queue(name): Queue) -> Answered {
-    let purged = queues::sweep(&app, &call, &name, Command::Purge).await?;
+    let purged = sweep(&app, &call, &name, Sweep::Purge).await?;
     problem::ok(&PurgeAnswer { purged })
 }
 
@@ -133,7 +133,7 @@ pub(super) async fn purge(State(app): State<Arc<App>>, call: Call, Queue(name): 
     responses((status = 200, description = "How many.", body = RedriveAnswer)),
 )]
 pub(super) async fn redrive(State(app): State<Arc<App>>, call: Call, Queue(name): Queue) -> Answered {
-    let redriven = queues::sweep(&app, &call, &name, Command::Redrive).await?;
+    let redriven = sweep(&app, &call, &name, Sweep::Redrive).await?;
     problem::ok(&RedriveAnswer { redriven })
 }
 

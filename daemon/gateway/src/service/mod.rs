@@ -40,6 +40,7 @@ pub(crate) mod schedules;
 pub(crate) mod search;
 pub(crate) mod spread;
 pub(crate) mod streams;
+pub(crate) mod sweep;
 pub(crate) mod templates;
 pub(crate) mod webhooks;
 pub(crate) mod workers;

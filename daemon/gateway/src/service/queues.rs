@@ -1,4 +1,4 @@
-//! Queues: configure, look at, switch, sweep.
+//! Queues: configure, look at, switch, delete.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -209,37 +209,6 @@ pub(crate) async fn list(app: &Arc<App>, call: &Call, page: &Page) -> Result<pro
 fn last_name(cursor: &str) -> Result<String, Refusal> {
     let text = URL_SAFE_NO_PAD.decode(cursor).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     text.ok_or_else(|| Refusal::new(Code::InvalidArgument, "cursor: not one of this list"))
-}
-
-/// Purges or redrives in every partition until nothing is left to do; how many jobs that were.
-pub(crate) async fn sweep(
-    app: &Arc<App>,
-    call: &Call,
-    name: &Name,
-    command: fn(Name) -> Command,
-) -> Result<u64, Refusal> {
-    call.names(name);
-    // A replica may not know yet what was enqueued just now.
-    read(app, call, name, Freshness::Linearizable).await?;
-    let sweeps = (0..app.cluster.partitions()).map(|partition| async move {
-        let mut done = 0;
-        for round in 0_u32.. {
-            // Each round is a write of its own under the key.
-            let idempotency = call.remembered_part("", hash(&[name.as_str().as_bytes()]), &round.to_string());
-            let envelope = call.envelope(Some(idempotency), command(name.clone()));
-            match app.cluster.propose(partition_group(partition), &envelope, Repeat::Safe, call.deadline).await? {
-                Reply::Swept { done: now, more } => {
-                    done += now;
-                    if !more {
-                        break;
-                    }
-                }
-                other => return Err(wrong_reply(&other)),
-            }
-        }
-        Ok(done)
-    });
-    Ok(try_join_all(sweeps).await.map_err(Refusal::after_a_write)?.into_iter().sum())
 }
 
 /// Deletes a queue that is empty: first its partitions forget it, then meta.
