@@ -56,16 +56,21 @@ def post(cluster: Cluster, path: str, body: Json) -> Json:
         return dict(json.load(answer))
 
 
+def home_of(cluster: Cluster, queue: str) -> str:
+    """Makes the queue. A job's id tells which partition has it."""
+    cluster.put_queue(queue)
+    (job,) = post(cluster, "jobs", {"jobs": [{"queue": queue}]})["jobs"]
+    cluster.bravo("job", "cancel", job["id"])
+    return str(job["id"].split("-")[0])
+
+
 def queues_apart(cluster: Cluster, count: int) -> list[str]:
-    """So many queues, each in a partition of its own. A job's id tells which that is."""
+    """So many queues, each in a partition of its own."""
     homes: dict[str, str] = {}
     names = itertools.chain([QUEUE], (f"{QUEUE}-{number}" for number in itertools.count(1)))
     while len(homes) < count:
         queue = next(names)
-        cluster.put_queue(queue)
-        (job,) = post(cluster, "jobs", {"jobs": [{"queue": queue}]})["jobs"]
-        cluster.bravo("job", "cancel", job["id"])
-        homes.setdefault(job["id"].split("-")[0], queue)
+        homes.setdefault(home_of(cluster, queue), queue)
     return list(homes.values())
 
 
