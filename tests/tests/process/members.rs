@@ -36,6 +36,7 @@ async fn a_lost_node_is_replaced_by_one_with_a_new_number_while_clients_work() {
     procs.ready(Duration::from_secs(60)).await.unwrap();
     let members = voters(&procs).await;
     assert!(members.iter().all(|voters| *voters == [1, 2, 4]), "{members:?}");
+    wait_for_enqueues(&recorder, 50, "clients get too little done after the replacement").await;
 
     // The removed one does not get back in under its old number.
     lost.start().unwrap();
@@ -51,11 +52,7 @@ async fn a_node_whose_disk_was_lost_with_the_power_of_all_does_not_help_to_forge
     let recorder = Recorder::new(&procs.rest, "forgets");
     recorder.configure(procs.nodes[0].public).await.unwrap();
     let load = Load::start(&recorder, &procs.addresses(), &LoadOptions::default());
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while recorder.history.enqueued() < 100 {
-        assert!(Instant::now() < deadline, "too little is done to lose any of it");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_for_enqueues(&recorder, 100, "too little is done to lose any of it").await;
     procs.kill_all().unwrap();
     load.stop().await;
     let lost = &mut procs.nodes[1];
@@ -79,6 +76,15 @@ async fn a_node_whose_disk_was_lost_with_the_power_of_all_does_not_help_to_forge
     procs.start_all().unwrap();
     procs.ready(Duration::from_secs(30)).await.unwrap();
     judge(&mut procs, &recorder, 50).await.unwrap();
+}
+
+/// Until so many more were acknowledged.
+async fn wait_for_enqueues(recorder: &Recorder, more: usize, otherwise: &str) {
+    let (enough, deadline) = (recorder.history.enqueued() + more, Instant::now() + Duration::from_secs(30));
+    while recorder.history.enqueued() < enough {
+        assert!(Instant::now() < deadline, "{otherwise}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
 }
 
 /// The voters of each partition, as the first node sees them once all agree.
