@@ -1,11 +1,13 @@
-//! The wall clock of a leader jumps.
+//! Wall clocks jump: that of a leader, or all of them while the cluster is down.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bravo_api::Timestamp;
 use bravo_tests::process::fault::preload;
-use bravo_tests::process::{End, Leased, Options, Procs, Recorder, Said, Task, judge, short_or_long};
+use bravo_tests::process::{End, Leased, Options, Procs, Recorder, Said, Task, judge, settled_digests, short_or_long};
+use http::Method;
+use serde_json::{Value, json};
 
 const LEASE_MS: u64 = 2_500;
 /// A lease or timer may end this much after its time: a loaded machine, a poll.
@@ -110,12 +112,12 @@ async fn leases_and_delays_keep_their_length_when_a_leaders_clock_jumps() {
         let next = (leader + 1) % 3;
         clocks.set(next, "+600");
         clocks.set((leader + 2) % 3, "-600");
-        let to = serde_json::json!({ "partition": 0, "to": procs.nodes[next].id });
+        let to = json!({ "partition": 0, "to": procs.nodes[next].id });
         let (rest, node) = (procs.rest.clone(), procs.nodes[leader].public);
         keeps_time(&procs, &recorder, &format!("{round}-transfer"), || {
             tokio::spawn(async move {
                 let path = "/api/v1/cluster/transfer";
-                rest.call(node, http::Method::POST, path, Some(&to), None, Duration::from_secs(5)).await
+                rest.call(node, Method::POST, path, Some(&to), None, Duration::from_secs(5)).await
             });
         })
         .await;
@@ -149,12 +151,54 @@ async fn a_cluster_that_is_restarted_goes_by_the_clocks_of_most_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deadline_does_not_wait_for_a_backlog_that_became_due_while_the_cluster_was_down() {
+    const BATCHES: u64 = 60;
+    const HOUR_MS: u64 = 3_600_000;
+    let Some((mut procs, clocks)) = start("a_deadline_does_not_wait_for_a_backlog").await else { return };
+    let ask = async |procs: &Procs, method, path: &str, body: Option<&Value>| {
+        let answer = procs.rest.insist(&procs.addresses(), method, path, body).await.unwrap();
+        assert!(answer.is_ok(), "{path}: {answer:?}");
+        answer.body
+    };
+    let due = Timestamp::now().0 + HOUR_MS;
+    let enqueue = async |queue: &str, count: usize, deadline: u64| {
+        let jobs = json!({"jobs": vec![json!({"queue": queue, "deadline": Timestamp(deadline)}); count]});
+        let made = ask(&procs, Method::POST, "/api/v1/jobs", Some(&jobs)).await;
+        format!("/api/v1/jobs/{}?wait_ms=2000", made["jobs"][count - 1]["id"].as_str().unwrap())
+    };
+    let mut last = String::new();
+    for _ in 0..BATCHES {
+        last = enqueue("backlog", 1_000, due).await;
+    }
+    let later = enqueue("other", 1, due + 60_000).await;
+
+    procs.kill_all().unwrap();
+    (0..3).for_each(|index| clocks.set(index, "+7200"));
+    procs.start_all().unwrap();
+    procs.ready(Duration::from_secs(120)).await.unwrap();
+    let began = Instant::now();
+    let end_of = async |path: &str| loop {
+        let job = ask(&procs, Method::GET, path, None).await;
+        if let Some(at) = job["finished_at"].as_str() {
+            break at.parse::<Timestamp>().unwrap();
+        }
+        assert!(began.elapsed() < Duration::from_secs(180), "{job}\n{}", procs.story());
+    };
+    // These are stamps of the log: their order does not depend on how quick the machine is.
+    let (later, last) = (end_of(&later).await, end_of(&last).await);
+    assert!(later < last, "the other queue's job ended at {later}, and the backlog at {last}");
+    let backlog = ask(&procs, Method::GET, "/api/v1/queues/backlog?consistency=linearizable", None).await;
+    assert_eq!(backlog["dead"], BATCHES * 1_000, "{backlog}");
+    settled_digests(&procs).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_tick_of_a_schedule_starts_one_run_while_clocks_jump_and_leaders_change() {
     let Some((mut procs, clocks)) = start("each_tick_of_a_schedule_starts_one_run").await else { return };
     let node = procs.nodes[0].public;
-    let schedule = serde_json::json!({ "cron": "* * * * * *", "overlap": "allow", "job": { "queue": "ticks" } });
+    let schedule = json!({ "cron": "* * * * * *", "overlap": "allow", "job": { "queue": "ticks" } });
     let path = "/api/v1/schedules/every-second";
-    let put = procs.rest.insist(&[node], http::Method::PUT, path, Some(&schedule)).await.unwrap();
+    let put = procs.rest.insist(&[node], Method::PUT, path, Some(&schedule)).await.unwrap();
     assert!(put.is_ok(), "{put:?}");
     let began = Instant::now();
     for offset in ["+600", "-600", "+0"] {
