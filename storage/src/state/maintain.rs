@@ -16,6 +16,9 @@ const RENEW_BATCH: usize = 256;
 
 /// A writer merges a row for so many bytes that it adds: far less than any row weighs, so that merging comes to an end.
 const BYTES_FOR_A_MERGE: u64 = 32;
+/// For each byte that it adds to a crowded store, a writer spills that and so many more. Nothing can be spilled while a snapshot
+/// is written: if it only made up for its own rows, what grew meanwhile would stay, and the next snapshot would add to it.
+const REPAID_BYTES: u64 = 3;
 
 /// What one call of [`StateStore::maintain`] did.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -40,11 +43,12 @@ impl StateStore {
 
     /// For whoever has just written to a store that held `before` bytes: while memory is short, rows go that a snapshot has.
     /// Beyond the budget by more than a quarter, as while a log is replayed and nobody calls [`StateStore::maintain`], others
-    /// are spilled too, until it holds no more than `before`.
+    /// are spilled too, until it holds less than `before`.
     pub fn give_back(&mut self, before: u64) {
         self.growth.note(before, self.bytes());
+        let goal = before.saturating_sub(self.bytes().saturating_sub(before) * REPAID_BYTES);
         self.keep_pace(before);
-        while self.bytes() > before.max(self.crowded()) {
+        while self.bytes() > goal.max(self.crowded()) {
             // A step among rows that all stay moves none, and the next one goes on behind them.
             let done = self.maintain();
             if done.merged_rows + done.spilled_rows == 0 && !(self.is_settled() && self.is_making_room()) {

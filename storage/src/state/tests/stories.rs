@@ -96,6 +96,32 @@ fn a_log_that_is_replayed_does_not_fill_memory_though_nobody_maintains_the_store
 }
 
 #[test]
+fn what_grew_while_a_view_was_held_is_given_back_by_the_writer_before_the_next() {
+    // Entries are large beside a step of spilling, and so is the budget.
+    let options = StateOptions { memory_bytes_max: 2_000_000, spill_batch: 32, ..options() };
+    let mut store = StateStore::new(Arc::new(MemoryEngine::new()), options);
+    let mut rows = 0;
+    let mut write = |store: &mut StateStore, entries: u32| {
+        for _ in 0..entries {
+            let before = store.bytes();
+            (rows..rows + 400).for_each(|n| store.put(key(n), value(n)));
+            rows += 400;
+            store.give_back(before);
+        }
+    };
+    write(&mut store, 30);
+    for round in 0..3 {
+        let view = store.freeze();
+        write(&mut store, 10);
+        assert!(store.is_crowded(), "nothing goes while it is held");
+        drop(view);
+        write(&mut store, 10);
+        assert!(!store.is_crowded(), "{} bytes after round {round}", store.bytes());
+    }
+    assert_holds(&store, 36_000);
+}
+
+#[test]
 fn a_page_that_loses_its_rows_in_no_order_waits_once_to_be_taken_back() {
     let mut store = filled(Arc::new(MemoryEngine::new()), 3_000);
     let mut most = 0;
