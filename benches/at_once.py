@@ -87,6 +87,10 @@ def sweep(cluster: Cluster, action: str) -> None:
     cluster.bravo("queue", action, QUEUE, "--timeout-ms", 600_000)
 
 
+def bulk(cluster: Cluster, action: str) -> None:
+    cluster.bravo("bulk", action, "jobs", "--filter", f"queue = {QUEUE}")
+
+
 def sleep_until(at: float) -> None:
     if at < time.time():
         raise RuntimeError("the step before took too long: lower --rate")
@@ -113,6 +117,8 @@ def main() -> None:
         sleep_until(deadline)
         observe(cluster, neighbour, "their deadline passes", lambda: until_none(cluster, "ready"))
         observe(cluster, neighbour, "redrive", lambda: sweep(cluster, "redrive"))
+        observe(cluster, neighbour, "bulk cancel", lambda: bulk(cluster, "cancel"))
+        observe(cluster, neighbour, "bulk retry", lambda: bulk(cluster, "retry"))
         observe(cluster, neighbour, "purge", lambda: sweep(cluster, "purge"))
 
 
