@@ -1,6 +1,7 @@
 """What a queue notices while something happens to a whole backlog in its partition. Needs Linux.
 
-python3 benches/at_once.py FOLDER_OF_PROGRAMS [--jobs N] [--rate N] [--jitter-ms N] [--port N]
+python3 benches/at_once.py FOLDER_OF_PROGRAMS [--jobs N] [--rate N] [--jitter-ms N] [--deadline-s N] [--nodes N]
+    [--port N]
 """
 
 import argparse
@@ -103,13 +104,15 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=10_000_000)
     parser.add_argument("--rate", type=int, default=80_000, help="jobs a second that come, and become due, at least")
     parser.add_argument("--jitter-ms", type=int, default=0, help="they become due in no order within so long")
+    parser.add_argument("--deadline-s", type=int, help="how long they may take to become due, if not by the rate")
+    parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--port", type=int, default=17700)
     args = parser.parse_args()
     with ExitStack() as stack:
-        cluster = Cluster(args.programs.resolve(), args.port, 3, stack)
+        cluster = Cluster(args.programs.resolve(), args.port, args.nodes, stack)
         neighbour = neighbour_of_backlog(cluster)
         due = round(time.time() + 5 + args.jobs / args.rate)
-        deadline = due + args.jobs // args.rate
+        deadline = due + (args.deadline_s or args.jobs // args.rate)
         observe(cluster, neighbour, "nothing", lambda: time.sleep(5))
         observe(cluster, neighbour, "they come", lambda: fill(cluster, args.jobs, due, args.jitter_ms, deadline))
         sleep_until(due)
