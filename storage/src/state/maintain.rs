@@ -16,8 +16,8 @@ const RENEW_BATCH: usize = 256;
 
 /// A writer merges a row for so many bytes that it adds: far less than any row weighs, so that merging comes to an end.
 const BYTES_FOR_A_MERGE: u64 = 32;
-/// For each byte that it adds to a crowded store, a writer spills that and so many more. Nothing can be spilled while a snapshot
-/// is written: if it only made up for its own rows, what grew meanwhile would stay, and the next snapshot would add to it.
+/// For each byte that it adds to a store well beyond its budget, a writer spills that and so many more. Nothing can be spilled
+/// while a snapshot is written: if it only made up for its own rows, what grew meanwhile would stay, and the next one add to it.
 const REPAID_BYTES: u64 = 3;
 
 /// What one call of [`StateStore::maintain`] did.
@@ -45,10 +45,20 @@ impl StateStore {
     /// Beyond the budget by more than a quarter, as while a log is replayed and nobody calls [`StateStore::maintain`], others
     /// are spilled too, until it holds less than `before`.
     pub fn give_back(&mut self, before: u64) {
+        self.give_back_beyond(self.crowded(), before);
+    }
+
+    /// As [`StateStore::give_back`], for a writer that goes on for good: it spills from a sixteenth beyond the budget on, which
+    /// leaves room for what grows during the next snapshot.
+    pub fn give_back_early(&mut self, before: u64) {
+        self.give_back_beyond(self.budget_and(16), before);
+    }
+
+    fn give_back_beyond(&mut self, limit: u64, before: u64) {
         self.growth.note(before, self.bytes());
         let goal = before.saturating_sub(self.bytes().saturating_sub(before) * REPAID_BYTES);
         self.keep_pace(before);
-        while self.bytes() > goal.max(self.crowded()) {
+        while self.bytes() > goal.max(limit) {
             // A step among rows that all stay moves none, and the next one goes on behind them.
             let done = self.maintain();
             if done.merged_rows + done.spilled_rows == 0 && !(self.is_settled() && self.is_making_room()) {
@@ -64,7 +74,12 @@ impl StateStore {
 
     /// A quarter beyond the budget.
     fn crowded(&self) -> u64 {
-        self.options.memory_bytes_max.saturating_add(self.options.memory_bytes_max / 4)
+        self.budget_and(4)
+    }
+
+    /// The budget and one such part of it.
+    fn budget_and(&self, part: u64) -> u64 {
+        self.options.memory_bytes_max.saturating_add(self.options.memory_bytes_max / part)
     }
 
     /// While memory is short, a writer makes room for what it added, as far as that needs no write. Else a fast one would outrun

@@ -142,7 +142,12 @@ impl Machine {
         let (outcomes, Observed { happened, traced }) =
             apply_observed(&mut *state, partition, &entry, feed.is_wanted() && !self.healing.is_replaying, tracing);
         state.set_applied(index);
-        state.give_back(bytes);
+        // A start has to be quick, and writes no snapshot that would need the room.
+        if self.replica.is_maintained() {
+            state.give_back_early(bytes);
+        } else {
+            state.give_back(bytes);
+        }
         self.replica.usage.is_crowded.store(state.is_crowded(), Ordering::Relaxed);
         // An unreadable row or command was treated as absent, so the result may be wrong and must not be answered.
         state.health().map_err(|error| self.replica.fail(error))?;

@@ -85,6 +85,11 @@ impl Replica {
         self.usage.bytes.load(Ordering::Relaxed)
     }
 
+    /// Whether maintenance has seen its rows, which it first does when all groups have started.
+    pub(super) fn is_maintained(&self) -> bool {
+        self.bytes() > 0
+    }
+
     /// How long this replica has applied entries, in all, without long pauses within one.
     pub fn apply_time(&self) -> Duration {
         self.usage.busy()
