@@ -70,7 +70,11 @@ fn amid_a_crowd(rules: u32) -> Rows {
 fn ticks(c: &mut Criterion) {
     let mut group = c.benchmark_group("tick amid a crowd");
     group.throughput(Throughput::Elements(u64::from(limits::SWEEP_MAX))).sample_size(20);
-    for (way, rules) in [("in order", rules::OVERTAKING - 1), ("half of the rows overtake", rules::OVERTAKING)] {
+    for (way, rules) in [
+        ("in order", rules::OVERTAKING - 1),
+        ("half of the rows overtake", rules::OVERTAKING),
+        ("the same with labels", rules::LABELS),
+    ] {
         let rows = amid_a_crowd(rules);
         group.bench_function(way, |b| {
             b.iter_batched_ref(|| rows.clone(), |rows| one(rows, 4_000, Command::Tick), BatchSize::PerIteration);
@@ -79,5 +83,20 @@ fn ticks(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, ticks);
+fn delays(c: &mut Criterion) {
+    let mut group = c.benchmark_group("enqueue 64 delayed jobs");
+    group.throughput(Throughput::Elements(u64::from(JOBS)));
+    let jobs = vec![NewJob { run_at: Some(When::In(60_000)), ..job(256) }; JOBS as usize];
+    for (way, rules) in [("without labels", rules::LABELS - 1), ("with labels", rules::LABELS)] {
+        let mut rows = Rows::new();
+        one(&mut rows, 1_000, Command::Raise(Rules::of_number(rules)));
+        group.bench_function(way, |b| {
+            let inputs = || (rows.clone(), Command::Enqueue(jobs.clone()));
+            b.iter_batched(inputs, |(mut rows, command)| one(&mut rows, 2_000, command), BatchSize::SmallInput);
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(all, benches, ticks, delays);
 criterion_main!(all);

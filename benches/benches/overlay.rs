@@ -84,5 +84,33 @@ fn benches(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches);
+/// A writer that adds rows in entries of 100 to a store that is full, and spills for them.
+fn full_store(c: &mut Criterion) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let engines = Engines::open(folder.path()).expect("an engine");
+    let mut group = c.benchmark_group("put 20,000 rows into a full store");
+    group.throughput(Throughput::Elements(ROWS)).sample_size(20);
+    let ways = [
+        ("from a quarter beyond the budget", StateStore::give_back as fn(&mut StateStore, u64)),
+        ("from a sixteenth", StateStore::give_back_early),
+    ];
+    for (number, (way, give_back)) in (1..).zip(ways) {
+        let options =
+            StateOptions { memory_bytes_max: 8 << 20, spill_order: vec![SpillTable::last(TAG)], ..Default::default() };
+        let (mut store, mut next) = (StateStore::new(engines.engine(number).expect("a tree"), options), 0);
+        group.bench_function(way, |b| {
+            b.iter(|| {
+                for _ in 0..ROWS / 100 {
+                    let before = store.bytes();
+                    (next..next + 100).for_each(|n| store.put(key(n), Value::from(vec![b'v'; 256])));
+                    next += 100;
+                    give_back(&mut store, before);
+                }
+            });
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(all, benches, full_store);
 criterion_main!(all);

@@ -39,6 +39,7 @@ pub mod invariant;
 pub mod job;
 mod job_row;
 pub mod key;
+mod label;
 pub mod lifecycle;
 pub mod limits;
 mod metadata;

@@ -19,6 +19,7 @@
 //! | 11 | no other rows; those additions may replace and remove rows |
 //! | 12 | no other rows; pieces and additions may have the hashes of their keys |
 //! | 13 | what becomes due after a crowd of due rows overtakes it; a redrive goes on where it was |
+//! | 14 | the due rows of jobs have labels, by which what is due amid a crowd overtakes it too; ticks are shorter where their jobs lie apart |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -31,9 +32,9 @@ use crate::table;
 use crate::txn::Read;
 
 /// The first version of bravod that knows each of the rules, from 1 on.
-const VERSIONS: [&str; 13] = [
+const VERSIONS: [&str; 14] = [
     "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0",
-    "0.13.0",
+    "0.13.0", "0.14.0",
 ];
 
 /// The oldest rules that this build still applies.
@@ -104,6 +105,11 @@ pub const OVERTAKING: u32 = 13;
 
 /// From these rules on a redrive goes on where it was.
 pub const REDRIVE_FROM: u32 = 13;
+
+/// From these rules on the due rows of jobs say whose they are.
+pub const LABELS: u32 = 14;
+/// From these rules on a tick does fewer jobs whose records lie apart in a backlog.
+pub(crate) const SHORT_TICKS: u32 = 14;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

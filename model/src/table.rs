@@ -31,10 +31,10 @@
 //! | 26 NEXT | #q 9-priority class vtime lane | - | while the lane has open jobs of that priority |
 //! | 27 IDLE | #q class vtime lane | - | while the lane is kept only since it is ahead |
 //! | 28 OWN | #q 9-priority half of h16(project) vtime lane | - | as NEXT, for those who ask for one project's jobs |
-//! | 30 DUE | time 01 seq | - | one per job that time will change |
+//! | 30 DUE | time 01 seq | from rules 14 on whose it is, unless the job is leased | one per job that time will change |
 //! | 30 DUE | time 02 #q h16(project, key) | - | as the unique window |
 //! | 30 DUE | time 03 idempotency key | - | as the kept answer |
-//! | 0c OVERTAKING | - | how long ticks are behind, and where their second reader is | while they are, from rules 13 on |
+//! | 0c OVERTAKING | - | how long ticks are behind, where their second reader is, and whom it passes | while they are, from rules 13 on |
 //! | 40 UNIQUE | #q h16(project, key) | [`Unique`] | until the job is final, or its window ends |
 //! | 43 RELEASED | #q h16(project, key) | what ended for the key, and UNIQUE does not show yet | until the sweep comes by |
 //! | 0b UNIQUES | - | how many rows both have, and where that sweep is | for ever, from rules 10 on |

@@ -7,6 +7,7 @@ use crate::Time;
 use crate::footprint::{Footprint, Hashes, slot_key};
 use crate::happened::{Happened, JobEvent};
 use crate::job::{FailedAttempt, Job, JobState, Place, cut};
+use crate::label::Label;
 use crate::limits;
 use crate::row::{self, Failures, Slot, step};
 use crate::rules;
@@ -242,7 +243,7 @@ impl State<'_> {
         let is = new.map(|job| Footprint::of(job, hashes)).unwrap_or_default();
         let seq = new.or(old).map_or(0, |job| job.seq);
         self.swap(was.state, is.state, None);
-        self.swap(was.due, is.due, None);
+        self.swap_due((old, was.due), (new, is.due));
         self.swap(was.place, is.place, Some(seq));
         self.swap(was.turn, is.turn, None);
         match new {
@@ -266,6 +267,22 @@ impl State<'_> {
             (Some(key), Some(seq)) => self.put(key, &seq),
             (Some(key), None) => self.mark(key),
             (None, _) => {}
+        }
+    }
+
+    fn swap_due(&mut self, (old, was): (Option<&Job>, Option<Key>), (new, is): (Option<&Job>, Option<Key>)) {
+        if self.rules < rules::LABELS {
+            return self.swap(was, is, None);
+        }
+        if let Some(key) = was.filter(|_| was != is) {
+            self.txn.delete(&key);
+        }
+        let Some(key) = is else { return };
+        match new.and_then(Label::of) {
+            label if was == is && label == old.and_then(Label::of) => {}
+            None => self.mark(key),
+            Some(Label::Removal) => self.txn.put(key, Label::REMOVAL),
+            Some(label) => self.put(key, &label),
         }
     }
 

@@ -12,12 +12,38 @@ use crate::table::{self, due, tag};
 use crate::txn::Key;
 use crate::unique::UniqueKey;
 
+/// The record of a job is likely to be on disk once so many others have come after it.
+const NEAR_SEQS: u64 = 500_000;
+/// It is read with the one before it if their seqs are no further apart.
+const NEIGHBOUR_SEQS: u64 = 256;
+/// If not, it takes as long as so many rows.
+const APART_ROWS: u32 = 4;
+
+/// How many of these rows take as long as [`limits::SWEEP_MAX`] that lie together. All other commands wait for a tick.
+fn within_a_tick(rows: &[Key], last_seq: u64) -> usize {
+    let (mut before, mut cost) = (0, 0);
+    let fits = |key: &&Key| {
+        let mut is_apart = false;
+        if let Some((_, due::JOB, _)) = table::split_due(key) {
+            let seq = table::last_u64(key);
+            is_apart = last_seq.saturating_sub(seq) > NEAR_SEQS && seq.abs_diff(before) > NEIGHBOUR_SEQS;
+            before = seq;
+        }
+        cost += if is_apart { APART_ROWS } else { 1 };
+        cost <= limits::SWEEP_MAX
+    };
+    rows.iter().take_while(fits).count()
+}
+
 impl State<'_> {
     pub(super) fn tick(&mut self) -> Reply {
         if self.paused {
             return Reply::Swept { done: 0, more: false };
         }
-        let front = self.due_rows(&table::due(0, 0, &[]), &self.not_yet_due(), limits::SWEEP_MAX as usize);
+        let mut front = self.due_rows(&table::due(0, 0, &[]), &self.not_yet_due(), limits::SWEEP_MAX as usize);
+        if self.rules >= rules::SHORT_TICKS {
+            front.truncate(within_a_tick(&front, self.meta.last_seq));
+        }
         let (done, left) = if self.rules >= rules::OVERTAKING {
             self.tick_with_overtaking(&front)
         } else {
@@ -124,9 +150,10 @@ impl State<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::command::{Ack, Command, Envelope, Extend, Idempotency, Nack, When};
-    use crate::testing::World;
-    use crate::{JobState, QueueConfig, Reply, limits, view};
+    use crate::command::{Ack, Command, Envelope, Extend, Idempotency, Nack, NewJob, When};
+    use crate::row::{self, Meta};
+    use crate::testing::{World, new_job};
+    use crate::{JobState, QueueConfig, Reply, limits, rules, table, view};
 
     #[test]
     fn a_lost_lease_is_ready_again_at_once_and_counts_as_an_attempt() {
@@ -224,7 +251,7 @@ mod tests {
         for n in 0..100 {
             world.at = began + 9 * n;
             let key = Idempotency { key: [n as u8; 16], body: [0; 16], kept_ms: 30_000 };
-            world.run(&Envelope::new(Some(key), Command::Enqueue(vec![crate::testing::new_job()])));
+            world.run(&Envelope::new(Some(key), Command::Enqueue(vec![new_job()])));
             let [seq] = world.lease(1)[..] else { panic!("a job") };
             world.ack(seq).expect("acked");
         }
@@ -238,9 +265,34 @@ mod tests {
     }
 
     #[test]
+    fn a_tick_does_fewer_jobs_that_lie_apart_in_a_backlog() {
+        let done = |rules, seqs_between, seqs_after| {
+            let mut world = World::new();
+            world.raise(rules);
+            let pass = |world: &mut World, seqs: u64| {
+                let mut meta: Meta = row::read(&world.rows, &table::meta()).expect("it is there");
+                meta.last_seq += seqs;
+                world.rows.insert(table::meta(), postcard::to_allocvec(&meta).expect("encoded").into());
+            };
+            for _ in 0..limits::SWEEP_MAX {
+                world.quick(Command::Enqueue(vec![NewJob { run_at: Some(When::In(10)), ..new_job() }]));
+                pass(&mut world, seqs_between);
+            }
+            pass(&mut world, seqs_after);
+            world.at += 10;
+            let Reply::Swept { done, .. } = world.ask(Command::Tick) else { panic!("a tick") };
+            done
+        };
+        assert_eq!(done(rules::SHORT_TICKS, 300, 1_000_000), 250);
+        assert_eq!(done(rules::SHORT_TICKS, 0, 1_000_000), 1_000, "they lie together");
+        assert_eq!(done(rules::SHORT_TICKS, 300, 0), 1_000, "they are in memory");
+        assert_eq!(done(rules::SHORT_TICKS - 1, 300, 1_000_000), 1_000);
+    }
+
+    #[test]
     fn a_tick_is_bounded_and_says_that_there_is_more() {
         let mut world = World::new();
-        let job = crate::command::NewJob { run_at: Some(When::In(10)), ..crate::testing::new_job() };
+        let job = NewJob { run_at: Some(When::In(10)), ..new_job() };
         for _ in 0..3 {
             world.ask(Command::Enqueue(vec![job.clone(); 500]));
         }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Census, differences};
 use crate::footprint::Footprint;
 use crate::job::{JobState, Place};
+use crate::label::Label;
 use crate::quota::Usage;
 use crate::row::{self, Flow, Stats};
 use crate::table::{self, due, tag};
@@ -50,6 +51,15 @@ pub(super) fn index_rows_follow_from_jobs(census: &Census) -> Vec<String> {
         differences("TURN", &expected(|f| f.turn, tag::TURN), &census.keys(tag::TURN)),
     ]
     .concat()
+}
+
+/// The DUE row of a job has that job's label, or none.
+pub(super) fn labels_follow_from_jobs(census: &Census) -> Vec<String> {
+    let wrong = census.jobs.values().filter(|job| {
+        let value = census.footprints.get(&job.seq).and_then(|rows| census.tables.get(&tag::DUE)?.get(&rows.due?));
+        value.is_some_and(|value| !value.is_empty() && row::decode(value).map(Some) != Some(Label::of(job)))
+    });
+    wrong.map(|job| format!("job {} is {:?}, and has another label", job.seq, job.state)).collect()
 }
 
 /// A leased job has a worker and an end, and no other job has an end.

@@ -34,10 +34,11 @@ pub struct Violation {
 type Invariant = (&'static str, fn(&Census) -> Vec<String>);
 
 /// Every invariant.
-const ALL: [Invariant; 34] = [
+const ALL: [Invariant; 35] = [
     ("rows_decode", jobs::rows_decode),
     ("one_place_per_job", jobs::one_place_per_job),
     ("index_rows_follow_from_jobs", jobs::index_rows_follow_from_jobs),
+    ("labels_follow_from_jobs", jobs::labels_follow_from_jobs),
     ("leased_have_due", jobs::leased_have_due),
     ("tokens_grow", jobs::tokens_grow),
     ("counts_match_rows", jobs::counts_match_rows),

@@ -96,6 +96,22 @@ fn a_log_that_is_replayed_does_not_fill_memory_though_nobody_maintains_the_store
 }
 
 #[test]
+fn a_start_may_keep_a_quarter_beyond_the_budget_and_a_writer_for_good_a_sixteenth() {
+    let kept = |give_back: fn(&mut StateStore, u64)| {
+        let options = StateOptions { memory_bytes_max: 2_000_000, spill_batch: 32, ..options() };
+        let mut store = StateStore::new(Arc::new(MemoryEngine::new()), options);
+        for n in 0..20_000 {
+            let before = store.bytes();
+            store.put(key(n), value(n));
+            give_back(&mut store, before);
+        }
+        store.bytes() as f64 / 2e6
+    };
+    let (by_start, by_writer) = (kept(StateStore::give_back), kept(StateStore::give_back_early));
+    assert!((1.2..=1.25).contains(&by_start) && (1.0..=1.0625).contains(&by_writer), "{by_start} {by_writer}");
+}
+
+#[test]
 fn what_grew_while_a_view_was_held_is_given_back_by_the_writer_before_the_next() {
     // Entries are large beside a step of spilling, and so is the budget.
     let options = StateOptions { memory_bytes_max: 2_000_000, spill_batch: 32, ..options() };
