@@ -19,6 +19,8 @@ pub(super) struct Crowd {
     peers: BTreeSet<Peers>,
     /// Those whose part of the crowd is spread over many projects or fairness keys.
     queues: BTreeSet<u32>,
+    /// Whether it began as one of removals. These are passed in any case.
+    of_removals: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,8 +30,12 @@ enum Member {
 }
 
 impl Crowd {
+    pub(super) fn of_removals() -> Self {
+        Self { of_removals: true, ..Self::default() }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
-        self.peers.is_empty() && self.queues.is_empty()
+        *self == Self::default()
     }
 
     pub(super) fn has(&self, peers: &Peers) -> bool {

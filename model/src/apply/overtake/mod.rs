@@ -114,10 +114,14 @@ impl State<'_> {
 
     /// Lets the second reader pass those whose rows these mostly are; it jumps if their labels do not tell.
     fn get_past(&self, stuck_at: &Key, overtaking: &mut Overtaking, crowd: &mut Crowd) {
-        if overtaking.from.is_none() {
+        let is_at_front = overtaking.from.is_none();
+        if is_at_front {
             *crowd = Crowd::default();
         }
-        if !crowd.take_in(&self.skim(stuck_at, crowd).sample, LOOKED_AT_MAX / 2) {
+        let Skimmed { rows, sample, count, .. } = self.skim(stuck_at, crowd);
+        if is_at_front && count > 2 * rows.len() {
+            *crowd = Crowd::of_removals();
+        } else if !crowd.take_in(&sample, LOOKED_AT_MAX / 2) {
             overtaking.jump(stuck_at, self.now());
         }
     }

@@ -21,7 +21,9 @@ pub(super) struct Skimmed {
     pub(super) rows: Vec<Key>,
     /// Whose those are that have a label, and are not of the crowd's queues.
     pub(super) sample: Vec<Peers>,
-    /// The last row that was gone over.
+    /// How many rows were gone over.
+    pub(super) count: usize,
+    /// The last of them.
     pub(super) last: Option<Key>,
     /// Whether it ended at [`LOOKED_AT_MAX`].
     pub(super) is_full: bool,
@@ -64,13 +66,14 @@ impl State<'_> {
         if self.rules < rules::LABELS {
             let rows = self.due_rows(from, &to, LOOKED_AT_MAX);
             return Skimmed {
+                count: rows.len(),
                 last: rows.last().copied(),
                 is_full: rows.len() == LOOKED_AT_MAX,
                 rows,
                 ..Skimmed::default()
             };
         }
-        let (mut found, mut stragglers, mut first, mut count) = (Skimmed::default(), Vec::new(), None, 0);
+        let (mut found, mut stragglers, mut first) = (Skimmed::default(), Vec::new(), None);
         self.rows().scan(from, &to, &mut |key, value| {
             let label = Label::read(self.rows(), key, value);
             match Sight::of(key, label, crowd) {
@@ -82,8 +85,8 @@ impl State<'_> {
                 }
             }
             first.get_or_insert(*key);
-            (found.last, count) = (Some(*key), count + 1);
-            found.rows.len() + stragglers.len() < LOOKED_AT_MAX && count < SKIMMED_MAX
+            (found.last, found.count) = (Some(*key), found.count + 1);
+            found.rows.len() + stragglers.len() < LOOKED_AT_MAX && found.count < SKIMMED_MAX
         });
         found.is_full = found.rows.len() + stragglers.len() == LOOKED_AT_MAX;
         if stragglers.len() <= STRAGGLERS_MAX {
@@ -91,7 +94,7 @@ impl State<'_> {
             found.rows.sort_unstable();
         }
         let time_and_kind = |key: Option<Key>| table::split_due(&key?).map(|(at, kind, _)| (at, kind));
-        found.is_all_alike = count == SKIMMED_MAX && time_and_kind(first) == time_and_kind(found.last);
+        found.is_all_alike = found.count == SKIMMED_MAX && time_and_kind(first) == time_and_kind(found.last);
         found
     }
 }

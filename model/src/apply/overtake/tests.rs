@@ -238,14 +238,15 @@ fn so_it_does_amid_deadlines_many_projects_and_many_queues() {
 #[test]
 fn so_it_does_amid_retentions_that_end() {
     let mut world = world(rules::LABELS);
-    world.define("crowd", QueueConfig { retention_ms: 1, ..QueueConfig::default() }, false, false);
+    world.define("crowd", QueueConfig { retention_ms: 200, ..QueueConfig::default() }, false, false);
     for (n, seq) in (0..).zip(world.crowd_of(2 * PATIENCE, |_, _| {})) {
-        world.at = AT - 1 + n / 160;
+        world.at = AT + n / 160 - 200;
         world.quick(Command::Cancel(seq));
     }
-    let others: Vec<u64> = (0..10).map(|ms| world.delayed(AT + 400 + ms, |_| {})).collect();
-    world.at = AT + 500;
-    world.ticks(PATIENCE + 3);
+    // Enough to be taken for a crowd, if removals did not count.
+    let others: Vec<u64> = (0..600).map(|n| world.delayed(AT + 210 + n / 4, |_| {})).collect();
+    world.at = AT + 600;
+    world.ticks(PATIENCE + 4);
     assert!(others.iter().all(|seq| world.job(*seq).state == JobState::Ready));
     world.finish();
 }
