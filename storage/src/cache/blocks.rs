@@ -24,6 +24,8 @@ const SEEN: u64 = 1 << 15;
 const KEYS_SHARE_MAX: usize = 8;
 /// However little is read here, one of so many decoded pages may be written.
 const TRIAL_SHARE: u64 = 32;
+/// Bytes that may be written for each that is read. Snapshots keep replacing pages, and writes have to keep up with that.
+const EARNED: u64 = 6;
 /// After a block was read, so many pages are written that were decoded only once.
 const TRUSTED: u64 = 32;
 /// What a page costs in memory beside its blocks and keys.
@@ -90,7 +92,7 @@ impl PageBlocks {
             let (length, row) = rest.split_first_chunk()?;
             (value, rest) = row.split_at_checked(u32::from_le_bytes(*length) as usize)?;
         }
-        self.earn(block.len() as u64);
+        self.earn(block.len() as u64 * EARNED);
         self.trusted.store(TRUSTED, Ordering::Relaxed);
         Some(Value::copy_from_slice(value))
     }

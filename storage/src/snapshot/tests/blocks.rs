@@ -96,10 +96,9 @@ fn blocks_that_are_damaged_moved_or_gone_are_made_anew() {
     }
 }
 
-#[test]
-fn a_file_with_room_for_few_of_the_pages_is_seldom_written() {
-    const SMALL: u64 = 400_000;
-    let node = with_backlog(SMALL);
+/// How many of 320 reads in no order write to a file of this size, once it is full.
+fn writes_to(disk_bytes: u64) -> usize {
+    let node = with_backlog(disk_bytes);
     read_anywhere(&node);
     let (mut writes, mut before) = (0, fs::read(node.blocks.path()).unwrap());
     for n in (0..320).map(|n| n * 2_657 % ROWS) {
@@ -107,7 +106,20 @@ fn a_file_with_room_for_few_of_the_pages_is_seldom_written() {
         let now = fs::read(node.blocks.path()).unwrap();
         (writes, before) = (writes + usize::from(now != before), now);
     }
-    assert!((1..=12).contains(&writes) && before.len() as u64 <= SMALL, "{writes} writes");
+    assert!(before.len() as u64 <= disk_bytes);
+    writes
+}
+
+#[test]
+fn a_file_with_room_for_few_of_the_pages_is_seldom_written() {
+    let writes = writes_to(400_000);
+    assert!((1..=12).contains(&writes), "{writes} writes");
+}
+
+#[test]
+fn one_with_room_for_most_takes_new_pages_more_often() {
+    let writes = writes_to(5_000_000);
+    assert!((13..=32).contains(&writes), "{writes} writes");
 }
 
 #[test]
