@@ -6,6 +6,7 @@ python3 benches/kinds.py FOLDER_OF_PROGRAMS [--jobs N] [--seconds N] [--kills] [
 import argparse
 import itertools
 import json
+import time
 import urllib.request
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from cluster import QUEUE, Cluster
+from cluster import QUEUE, Cluster, read
 
 Json = dict[str, Any]
 BATCH = 500
@@ -104,6 +105,16 @@ def restart(cluster: Cluster, queues: list[str]) -> str:
     return f"ready {seconds:.1f} s after a kill, with {cluster.memory_mib()} MiB: {counts(cluster, queues)}"
 
 
+def listing(cluster: Cluster, project: str, order: str) -> str:
+    """What it takes to get all jobs of a project."""
+    began, calls, jobs, cursor = time.monotonic(), 0, 0, ""
+    while cursor or not calls:
+        query = f"project_id={project}&order={order}&limit=100" + (f"&cursor={cursor}" if cursor else "")
+        page = json.loads(read(f"{cluster.urls[1]}/api/v1/jobs?{query}"))
+        calls, jobs, cursor = calls + 1, jobs + len(page["jobs"]), page["next_cursor"]
+    return f"{jobs} jobs of {project}, {order} first, in {calls} calls and {(time.monotonic() - began) * 1e3:.0f} ms"
+
+
 def measure(cluster: Cluster, queues: list[str], name: str, jobs: int, seconds: int, kills: bool) -> None:
     part, turns = jobs // PARTS, itertools.cycle(queues)
     for end in range(part, jobs + 1, part):
@@ -113,6 +124,8 @@ def measure(cluster: Cluster, queues: list[str], name: str, jobs: int, seconds: 
         cost = f"{(cluster.cpu_seconds() - before) / part * 1e5:.2f} CPU-s per 100,000"
         print(f"{name}, {end} jobs: {cost}, memory {cluster.memory_mib()} MiB", flush=True)
     print(f"{name}: {restart(cluster, queues)}", flush=True)
+    for project, order in (("p7", "oldest"), ("p8", "newest"), ("p9", "oldest")):
+        print(f"{name}: {listing(cluster, project, order)}", flush=True)
     worked = 0
     # Each turn also adds a few jobs.
     while worked < seconds and counts(cluster, queues)["ready"] >= BATCH * len(queues):

@@ -1,12 +1,12 @@
-//! What one job costs in the state machine: enqueue, lease and ack in batches of 64 over an ordered map, and a tick.
+//! What one job costs in the state machine: enqueue, lease and ack in batches of 64 over an ordered map, a tick, and a list.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
 
 use bravo_benches::{enqueue, job, name};
-use bravo_model::command::{Ack, Lease, NewJob, When};
+use bravo_model::command::{Ack, Lease, ListFilter, NewJob, When};
 use bravo_model::rules::{self, Rules};
-use bravo_model::{Command, Entry, Envelope, Key, Reply, Value, apply, limits};
+use bravo_model::{Command, Entry, Envelope, Key, Reply, Value, apply, limits, view};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 
 const JOBS: u32 = 64;
@@ -98,5 +98,32 @@ fn delays(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, ticks, delays);
+/// Jobs whose projects take turns.
+fn of_projects(jobs: u32, projects: u32) -> Command {
+    Command::Enqueue((0..jobs).map(|n| NewJob { project: name(&format!("p{}", n % projects)), ..job(256) }).collect())
+}
+
+fn marks(c: &mut Criterion) {
+    let mut group = c.benchmark_group("projects");
+    for (way, rules) in [("without marks", rules::PROJECT_MARKS - 1), ("with marks", rules::PROJECT_MARKS)] {
+        let mut rows = Rows::new();
+        one(&mut rows, 1_000, Command::Raise(Rules::of_number(rules)));
+        one(&mut rows, 1_000, of_projects(JOBS, 1));
+        for (jobs, projects) in [(1, 1), (JOBS, 1), (JOBS, JOBS)] {
+            let entry = Entry { at: 2_000, commands: vec![Envelope::plain(of_projects(jobs, projects)).encode()] };
+            group.bench_function(format!("enqueue {jobs} of {projects}, {way}"), |b| {
+                b.iter_batched_ref(|| rows.clone(), |rows| apply(rows, 0, &entry), BatchSize::NumIterations(16));
+            });
+        }
+        (0..200).for_each(|_| _ = one(&mut rows, 1_000, of_projects(1_000, 1_000)));
+        let filter = ListFilter { project: Some(name("p70")), ..ListFilter::default() };
+        let page = |after| view::list(&rows, &filter, after, limits::LIST_PAGE_MAX).next;
+        group.bench_function(format!("list 200 of 200,000, {way}"), |b| {
+            b.iter(|| std::iter::successors(page(None), |after| page(Some(*after))).count());
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(all, benches, ticks, delays, marks);
 criterion_main!(all);

@@ -58,6 +58,7 @@ pub mod scaling;
 pub mod scaling_event;
 pub mod schedule;
 mod state;
+mod stretch;
 pub mod table;
 pub mod template;
 #[cfg(test)]

@@ -22,6 +22,7 @@ use crate::reply::{Effect, FailedLease, LeasesEnded};
 use crate::restore::Restored;
 use crate::row::{self, Flow, Lane, Loans, Meta, Stats};
 use crate::rules;
+use crate::stretch::Stretches;
 use crate::table::{self, tag};
 use crate::trace::Tracing;
 use crate::txn::{Key, Read, Txn, Value};
@@ -55,6 +56,8 @@ pub(crate) struct State<'a> {
     pub(crate) usages: BTreeMap<Name, Usage>,
     /// None: dropped in this entry.
     pub(crate) lanes: BTreeMap<(u32, u64), Option<Lane>>,
+    /// The marks of projects, as far as the entry changed them.
+    pub(crate) stretches: Stretches,
     /// Queues in which something became deliverable by the present command.
     woken: BTreeSet<u32>,
     /// Queues that an earlier command of this entry told the leader of.
@@ -126,6 +129,7 @@ impl<'a> State<'a> {
             numbers: BTreeMap::new(),
             usages: BTreeMap::new(),
             lanes: BTreeMap::new(),
+            stretches: Stretches::default(),
             woken: BTreeSet::new(),
             told: BTreeSet::new(),
             returned: BTreeSet::new(),
@@ -153,6 +157,7 @@ impl<'a> State<'a> {
     pub(crate) fn close(mut self) {
         let meta = self.meta.clone();
         self.put(table::meta(), &meta);
+        self.close_stretches();
         for (number, queue) in std::mem::take(&mut self.queues) {
             if queue.def_changed {
                 self.put(table::by_queue(tag::QUEUE, number), &queue.def);
@@ -183,6 +188,7 @@ impl<'a> State<'a> {
         self.numbers.clear();
         self.usages.clear();
         self.lanes.clear();
+        self.stretches = Stretches::default();
         self.woken.clear();
         self.told.clear();
         self.returned.clear();

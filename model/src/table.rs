@@ -22,6 +22,9 @@
 //! | 13 STATE | #q state seq | - | as the job is in that state |
 //! | 16 JOB_ATTRIBUTE | h16(name, value) seq | - | as the job, if it came by rules 5 |
 //! | 17 BULK | seq | [`Mandate`](crate::bulk::Mandate) | as the job |
+//! | 18 MARKS | seq / 1,024 | not postcard: two bytes of h16(project) for each seq, less repeats at the end | while MARKED has the stretch |
+//! | 19 MARKED | seq / 1,024 | `u32` how many jobs with a mark the stretch has | while it has any |
+//! | 0d FIRST_MARKED | - | `u64` the seq of the first job with a mark | for ever, from rules 15 on |
 //! | 20 READY | #q 9-priority lane(u64) slot ready_seq | `u64` seq | while the job is [`Place::Open`] |
 //! | 21 PARKED | #q h16(project, key) 9-priority ready_seq | `u64` seq | while it is [`Place::Parked`] |
 //! | 22 SLOT | #q h16(project, key) | [`Slot`] | while jobs of the key are leased, parked or returned |
@@ -40,8 +43,8 @@
 //! | 0b UNIQUES | - | how many rows both have, and where that sweep is | for ever, from rules 10 on |
 //! | 41 KEPT | idempotency key | [`Kept`], or the time under which ANSWER has it | `kept_ms` |
 //! | 42 ANSWER | time idempotency key | a long [`Kept`] | as its key, if it came by rules 7 |
-//! | 30 DUE | time 04 wf | - | the workflow's deadline, then its removal |
-//! | 30 DUE | time 05 wf task item | - | a task's timer or timeout, or that it is to begin |
+//! | 30 DUE | time 04 wf | from rules 15 on whose it is | the workflow's deadline, then its removal |
+//! | 30 DUE | time 05 wf task item | likewise | a task's timer or timeout, or that it is to begin |
 //! | 30 DUE | time 06 h16(schedule) | - | the schedule's next tick, or a look at what waits |
 //! | 56 SCHEDULE | h16(name) | [`ScheduleRow`] | until deleted |
 //! | 57 SCHEDULE_TARGET | h16(name) | [`Target`] and the text it came from | as the schedule |
@@ -116,7 +119,7 @@
 //! | b8 RUNS | - | `u64` rows of RUN | for ever |
 //! | b9 WORKFLOW_PARENT | the workflow's seq | [`Parent`](crate::run::Parent) | until the workflow is over |
 //! | ba LINK_SECRET | - | [`LinkSecret`](crate::run::LinkSecret) | meta group; for ever, from the first link on |
-//! | 30 DUE | time 0a seq | - | the first end of what a parked run waits for |
+//! | 30 DUE | time 0a seq | from rules 15 on whose it is | the first end of what a parked run waits for |
 //! | 30 DUE | time 0b seq | - | while a cancelled run has children to be cancelled |
 //! | 06 RESTORED | - | [`Restored`] | from when the group is filled from a backup |
 //! | 09 RULES | - | [`Rules`] | from when they are raised above the first |
@@ -202,6 +205,7 @@ pub mod tag {
     pub const PAUSED: u8 = 0x0a;
     pub const UNIQUES: u8 = 0x0b;
     pub const OVERTAKING: u8 = 0x0c;
+    pub const FIRST_MARKED: u8 = 0x0d;
     pub const JOB: u8 = 0x10;
     pub const PAYLOAD: u8 = 0x11;
     pub const RESULT: u8 = 0x12;
@@ -210,6 +214,8 @@ pub mod tag {
     pub const FAILED: u8 = 0x15;
     pub const JOB_ATTRIBUTE: u8 = 0x16;
     pub const BULK: u8 = 0x17;
+    pub const MARKS: u8 = 0x18;
+    pub const MARKED: u8 = 0x19;
     pub const READY: u8 = 0x20;
     pub const PARKED: u8 = 0x21;
     pub const SLOT: u8 = 0x22;

@@ -26,6 +26,7 @@ impl State<'_> {
         let slot = self.write(old, new, &hashes);
         if let (None, Some(job)) | (Some(job), None) = (old, new) {
             self.index_attributes(tag::JOB_ATTRIBUTE, job.seq, &job.metadata, new.is_some());
+            if new.is_some() { self.mark_project(job) } else { self.unmark_project(job.seq) }
         }
         self.count_delivery(old, new);
         self.note_failure(old, new);

@@ -20,11 +20,13 @@ const NEIGHBOUR_SEQS: u64 = 256;
 const APART_ROWS: u32 = 4;
 
 /// How many of these rows take as long as [`limits::SWEEP_MAX`] that lie together. All other commands wait for a tick.
-fn within_a_tick(rows: &[Key], last_seq: u64) -> usize {
+fn within_a_tick(rows: &[Key], last_seq: u64, rules: u32) -> usize {
     let (mut before, mut cost) = (0, 0);
     let fits = |key: &&Key| {
         let mut is_apart = false;
-        if let Some((_, due::JOB, _)) = table::split_due(key) {
+        if let Some((_, kind, _)) = table::split_due(key)
+            && (kind == due::JOB || (kind == due::WAITS && rules >= rules::LABELLED_TIMERS))
+        {
             let seq = table::last_u64(key);
             is_apart = last_seq.saturating_sub(seq) > NEAR_SEQS && seq.abs_diff(before) > NEIGHBOUR_SEQS;
             before = seq;
@@ -42,7 +44,7 @@ impl State<'_> {
         }
         let mut front = self.due_rows(&table::due(0, 0, &[]), &self.not_yet_due(), limits::SWEEP_MAX as usize);
         if self.rules >= rules::SHORT_TICKS {
-            front.truncate(within_a_tick(&front, self.meta.last_seq));
+            front.truncate(within_a_tick(&front, self.meta.last_seq, self.rules));
         }
         let (done, left) = if self.rules >= rules::OVERTAKING {
             self.tick_with_overtaking(&front)
@@ -151,9 +153,8 @@ impl State<'_> {
 #[cfg(test)]
 mod tests {
     use crate::command::{Ack, Command, Envelope, Extend, Idempotency, Nack, NewJob, When};
-    use crate::row::{self, Meta};
     use crate::testing::{World, new_job};
-    use crate::{JobState, QueueConfig, Reply, limits, rules, table, view};
+    use crate::{JobState, QueueConfig, Reply, limits, rules, view};
 
     #[test]
     fn a_lost_lease_is_ready_again_at_once_and_counts_as_an_attempt() {
@@ -269,16 +270,11 @@ mod tests {
         let done = |rules, seqs_between, seqs_after| {
             let mut world = World::new();
             world.raise(rules);
-            let pass = |world: &mut World, seqs: u64| {
-                let mut meta: Meta = row::read(&world.rows, &table::meta()).expect("it is there");
-                meta.last_seq += seqs;
-                world.rows.insert(table::meta(), postcard::to_allocvec(&meta).expect("encoded").into());
-            };
             for _ in 0..limits::SWEEP_MAX {
                 world.quick(Command::Enqueue(vec![NewJob { run_at: Some(When::In(10)), ..new_job() }]));
-                pass(&mut world, seqs_between);
+                world.skip_seqs(seqs_between);
             }
-            pass(&mut world, seqs_after);
+            world.skip_seqs(seqs_after);
             world.at += 10;
             let Reply::Swept { done, .. } = world.ask(Command::Tick) else { panic!("a tick") };
             done
@@ -287,6 +283,24 @@ mod tests {
         assert_eq!(done(rules::SHORT_TICKS, 0, 1_000_000), 1_000, "they lie together");
         assert_eq!(done(rules::SHORT_TICKS, 300, 0), 1_000, "they are in memory");
         assert_eq!(done(rules::SHORT_TICKS - 1, 300, 1_000_000), 1_000);
+    }
+
+    #[test]
+    fn so_it_does_fewer_runs_that_wake() {
+        let done = [rules::LABELLED_TIMERS - 1, rules::LABELLED_TIMERS].map(|rules| {
+            let mut world = World::new();
+            world.raise(rules);
+            world.check = false;
+            for _ in 0..limits::SWEEP_MAX {
+                let run = world.leased(|_| {});
+                world.park(run, vec![crate::testing::run::pause("nap", 10)]).expect("parked");
+                world.skip_seqs(300);
+            }
+            world.skip_seqs(1_000_000);
+            world.at += 10;
+            world.ask(Command::Tick)
+        });
+        assert_eq!(done, [Reply::Swept { done: 1_000, more: false }, Reply::Swept { done: 250, more: true }]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod jobs;
 mod keys;
 mod runs;
 mod schedules;
+mod stretches;
 mod templates;
 mod webhooks;
 mod workflows;
@@ -34,7 +35,7 @@ pub struct Violation {
 type Invariant = (&'static str, fn(&Census) -> Vec<String>);
 
 /// Every invariant.
-const ALL: [Invariant; 35] = [
+const ALL: [Invariant; 36] = [
     ("rows_decode", jobs::rows_decode),
     ("one_place_per_job", jobs::one_place_per_job),
     ("index_rows_follow_from_jobs", jobs::index_rows_follow_from_jobs),
@@ -45,6 +46,7 @@ const ALL: [Invariant; 35] = [
     ("usage_is_counted", jobs::usage_is_counted),
     ("no_orphan_rows", jobs::no_orphan_rows),
     ("attributes_point_back", attributes::attributes_point_back),
+    ("marks_follow_from_jobs", stretches::marks_follow_from_jobs),
     ("order_heads_only_move", keys::order_heads_only_move),
     ("slots_match", keys::slots_match),
     ("lanes_match", keys::lanes_match),

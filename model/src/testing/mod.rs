@@ -9,11 +9,13 @@ use bytes::Bytes;
 use crate::command::{Ack, Command, Entry, Envelope, Idempotency, Lease, Nack, NewJob, QueueDefinition};
 use crate::invariant;
 use crate::reply::{ItemResult, Leased};
+use crate::row::{self, Meta};
 use crate::rules::{self, Rules};
 use crate::schedule::cron::Ticks;
 use crate::schedule::{NewTimetable, Timetables};
 use crate::{
-    Code, Effect, Job, JobState, Key, Name, Outcome, Payload, QueueConfig, Reply, Time, Value, apply, limits, view,
+    Code, Effect, Job, JobState, Key, Name, Outcome, Payload, QueueConfig, Reply, Time, Value, apply, limits, table,
+    view,
 };
 
 pub(crate) struct World {
@@ -77,6 +79,13 @@ impl World {
     pub(crate) fn quick(&mut self, command: Command) {
         let entry = Entry { at: self.at, commands: vec![Envelope::plain(command).encode()] };
         apply(&mut self.rows, 1, &entry);
+    }
+
+    /// As if so many jobs had come and gone.
+    pub(crate) fn skip_seqs(&mut self, seqs: u64) {
+        let mut meta: Meta = row::read(&self.rows, &table::meta()).expect("it is there");
+        meta.last_seq += seqs;
+        self.rows.insert(table::meta(), postcard::to_allocvec(&meta).expect("encoded").into());
     }
 
     pub(crate) fn ask(&mut self, command: Command) -> Reply {

@@ -31,6 +31,7 @@ pub fn tables() -> Vec<SpillTable> {
         SpillTable::last(tag::BY_TEMPLATE),
         SpillTable::oldest(tag::WORKFLOW_METADATA),
         SpillTable::oldest(tag::JOB_ATTRIBUTE),
+        SpillTable::oldest(tag::MARKS),
         SpillTable::oldest(tag::WORKFLOW_ATTRIBUTE),
         // Of all keys, as they are hashes: a page takes what came since into its range.
         SpillTable::oldest(tag::KEPT),

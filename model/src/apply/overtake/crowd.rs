@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::label::Peers;
+use crate::label::{Peers, is_of_timers};
 
 /// Peers and queues that a crowd has at most.
 const MEMBERS_MAX: usize = 256;
@@ -44,6 +44,11 @@ impl Crowd {
 
     pub(super) fn has_queue_of(&self, peers: &Peers) -> bool {
         self.queues.contains(&peers.queue)
+    }
+
+    pub(super) fn forget_timers(&mut self) {
+        self.peers.retain(|peers| !is_of_timers(peers.queue));
+        self.queues.retain(|queue| !is_of_timers(*queue));
     }
 
     /// Takes in those with the most rows in a sample, until an eighth of it is left. Nobody, if they have less than `least` rows.

@@ -21,6 +21,7 @@ use crate::id::Name;
 use crate::job::{Job, JobState};
 use crate::label::{Label, Peers};
 use crate::limits;
+use crate::rules;
 use crate::state::State;
 use crate::table::{self, due, tag};
 use crate::txn::Key;
@@ -82,7 +83,7 @@ impl State<'_> {
         let (done, left, stuck_at) = match front.first().and_then(|first| self.reader_beyond(first, from, &crowd)) {
             Some(from) => {
                 let behind = &front[..front.partition_point(|key| *key < from)];
-                let (done, from, stuck_at) = self.overtake(from, behind, &crowd);
+                let (done, from, stuck_at) = self.overtake(from, behind, &mut crowd);
                 overtaking.from = Some(from.as_slice().to_vec());
                 let room = limits::SWEEP_MAX as usize - done;
                 (done + self.do_in_order(&behind[..behind.len().min(room)]), self.first_due(), stuck_at)
@@ -127,8 +128,12 @@ impl State<'_> {
     }
 
     /// The second reader's part: how many rows it did, where it goes on, and the row at which it stopped early.
-    fn overtake(&mut self, from: Key, behind: &[Key], crowd: &Crowd) -> (usize, Key, Option<Key>) {
-        let Skimmed { rows, last, is_full, is_all_alike, .. } = self.skim(&from, crowd);
+    fn overtake(&mut self, from: Key, behind: &[Key], crowd: &mut Crowd) -> (usize, Key, Option<Key>) {
+        let Skimmed { rows, last, is_full, is_all_alike, is_through, .. } = self.skim(&from, crowd);
+        if is_through && self.rules >= rules::LABELLED_TIMERS {
+            // Their crowd is behind this reader. More of them may end at once than are done as stragglers.
+            crowd.forget_timers();
+        }
         let awaited = self.awaited_among(&rows, behind);
         let done = self.do_in_order(&awaited);
         let from = match last {

@@ -29,6 +29,8 @@ pub(super) struct Skimmed {
     pub(super) is_full: bool,
     /// Whether it ended at [`SKIMMED_MAX`], still at the time and kind of its first row.
     pub(super) is_all_alike: bool,
+    /// Whether it got to the present, and left out no straggler.
+    pub(super) is_through: bool,
 }
 
 /// What the second reader makes of a row.
@@ -36,7 +38,7 @@ pub(super) struct Skimmed {
 pub(super) enum Sight {
     /// It is left to the front.
     Passed,
-    /// Of a queue in the crowd: it is looked at if there are few such.
+    /// Of a queue in the crowd, or a timer of its peers: it is looked at if there are few such.
     Straggler,
     /// It is looked at.
     Other,
@@ -46,8 +48,9 @@ impl Sight {
     pub(super) fn of(key: &Key, label: Option<Label>, crowd: &Crowd) -> Self {
         match (label, table::split_due(key)) {
             (Some(Label::Removal), _) => Self::Passed,
-            (Some(Label::Waits(peers)), _) if crowd.has(&peers) => Self::Passed,
-            (Some(Label::Waits(peers)), _) if crowd.has_queue_of(&peers) => Self::Straggler,
+            (Some(Label::Waits(peers)), Some((_, due::JOB, _))) if crowd.has(&peers) => Self::Passed,
+            // Timers of workflows and runs have no order to keep among their peers.
+            (Some(Label::Waits(peers)), _) if crowd.has(&peers) || crowd.has_queue_of(&peers) => Self::Straggler,
             (_, Some((_, kind, _))) if may_be_awaited(kind) => Self::Other,
             _ => Self::Passed,
         }
@@ -92,6 +95,7 @@ impl State<'_> {
         if stragglers.len() <= STRAGGLERS_MAX {
             found.rows.extend(stragglers);
             found.rows.sort_unstable();
+            found.is_through = !found.is_full && found.count < SKIMMED_MAX;
         }
         let time_and_kind = |key: Option<Key>| table::split_due(&key?).map(|(at, kind, _)| (at, kind));
         found.is_all_alike = found.count == SKIMMED_MAX && time_and_kind(first) == time_and_kind(found.last);

@@ -1,3 +1,5 @@
+mod timers;
+
 use bytes::Bytes;
 
 use super::PATIENCE_TICKS;
@@ -58,9 +60,16 @@ impl World {
     }
 
     fn sleeper(&mut self, ms: u64, deadline: Option<When>) -> u64 {
-        let plan = Plan { tasks: vec![NewTask { action: Action::Timer(ms), ..task("a", &[]) }], on_failure: None };
-        let (project, input) = (name("p"), Bytes::from_static(b"null"));
-        let new = NewWorkflow { name: "w".into(), project, template: None, input, deadline, retention_ms: 1, plan };
+        self.sleeper_with([ms], |new| new.deadline = deadline)
+    }
+
+    /// A workflow of timers side by side.
+    fn sleeper_with(&mut self, times: impl IntoIterator<Item = u64>, with: impl FnOnce(&mut NewWorkflow)) -> u64 {
+        let timer = |(ms, n)| NewTask { action: Action::Timer(ms), ..task(&format!("t{n}"), &[]) };
+        let plan = Plan { tasks: times.into_iter().zip(0..).map(timer).collect(), on_failure: None };
+        let (project, input, deadline) = (name("p"), Bytes::from_static(b"null"), None);
+        let mut new = NewWorkflow { name: "w".into(), project, template: None, input, deadline, retention_ms: 1, plan };
+        with(&mut new);
         match self.ask(Command::StartWorkflow(Box::new(new))) {
             Reply::Workflow { seq, .. } => seq,
             reply => panic!("{reply:?}"),

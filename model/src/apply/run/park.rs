@@ -10,6 +10,7 @@ use crate::apply::Answer;
 use crate::apply::enqueue::at;
 use crate::code::Code;
 use crate::job::{Job, JobState, Place};
+use crate::label::{Label, Peers};
 use crate::limits;
 use crate::planted::Bug;
 use crate::reply::RunResult;
@@ -69,11 +70,11 @@ impl State<'_> {
     fn sleep(&mut self, old: &Job, run: &mut Run, waits: &[Wait]) {
         run.is_parked = true;
         run.wakes_at = waits.iter().filter_map(|wait| wait.until).min();
-        if let Some(at) = run.wakes_at {
-            self.mark(table::run::due_waits(at, old.seq));
-        }
         let mut new = old.clone();
         new.state = JobState::Blocked;
+        if let Some(at) = run.wakes_at {
+            self.set_timer(table::run::due_waits(at, old.seq), |_| Some(Label::Waits(Peers::of_sleep(&new))));
+        }
         new.attempt = old.attempt.saturating_sub(1);
         new.lease_expires_at = None;
         new.keeping.place = Place::Nowhere;

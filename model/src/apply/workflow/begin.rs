@@ -150,7 +150,7 @@ impl State<'_> {
         if let Some(ms) = ms {
             let due = self.now().saturating_add(ms);
             task.due = Some(due);
-            self.mark(table::due_task(due, at));
+            self.set_task_timer(due, at);
         }
     }
 

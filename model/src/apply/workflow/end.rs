@@ -220,7 +220,7 @@ impl State<'_> {
         self.set_status(&mut workflow, status);
         workflow.finished_at = Some(now);
         workflow.keep_until = Some(keep_until);
-        self.mark(table::due_workflow(keep_until, workflow.seq));
+        self.set_workflow_timer(keep_until, &workflow);
         self.put_workflow(&workflow);
         self.over.push(workflow.seq);
         self.delete_all(&table::by_seq(tag::HELD, workflow.seq));

@@ -33,12 +33,13 @@ pub(crate) use scope::Parsed;
 
 use crate::Time;
 use crate::job::{Job, JobState};
+use crate::label::{Label, Peers};
 use crate::limits;
 use crate::reply::Reply;
 use crate::rules;
 use crate::state::State;
 use crate::table::{self, tag};
-use crate::workflow::{Action, Phase, Status, Task, TaskRef, TaskState};
+use crate::workflow::{Action, Phase, Status, Task, TaskRef, TaskState, Workflow};
 
 /// Something that follows from what the present command did.
 #[derive(Clone, Debug)]
@@ -75,7 +76,7 @@ impl State<'_> {
                 Step::Begin(at)
                     if starts >= limits::STARTS_MAX || self.has_done_enough() || self.has_read_enough(at) =>
                 {
-                    self.mark(table::due_task(self.now(), at));
+                    self.set_task_timer(self.now(), at);
                 }
                 Step::Begin(at) => {
                     starts += 1;
@@ -138,6 +139,15 @@ impl State<'_> {
         }
         let text = std::str::from_utf8(&result.bytes).ok()?;
         serde_json::to_vec(text).ok().map(Bytes::from)
+    }
+
+    fn set_workflow_timer(&mut self, time: Time, workflow: &Workflow) {
+        self.set_timer(table::due_workflow(time, workflow.seq), |_| Some(Label::of_workflow(workflow)));
+    }
+
+    fn set_task_timer(&mut self, time: Time, at: TaskRef) {
+        let peers = |state: &Self| state.workflow(at.workflow).as_ref().map(Peers::of_workflow);
+        self.set_timer(table::due_task(time, at), |state| peers(state).map(Label::Waits));
     }
 
     /// The workflow's deadline has passed, or it has been kept long enough; none: the row is to be deleted.

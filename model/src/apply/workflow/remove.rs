@@ -16,7 +16,7 @@ impl State<'_> {
         let Some(until) = self.needed_until(&workflow) else { return self.remove_workflow(&workflow) };
         workflow.keep_until = Some(until);
         self.put_workflow(&workflow);
-        self.mark(table::due_workflow(until, workflow.seq));
+        self.set_workflow_timer(until, &workflow);
         None
     }
 

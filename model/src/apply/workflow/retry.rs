@@ -71,7 +71,7 @@ impl State<'_> {
         (workflow.error, workflow.failed_task, workflow.finished_at) = (None, None, None);
         workflow.deadline = workflow.deadline_ms.map(|ms| now.saturating_add(ms));
         if let Some(deadline) = workflow.deadline {
-            self.mark(table::due_workflow(deadline, seq));
+            self.set_workflow_timer(deadline, &workflow);
         }
         let mut tasks: Vec<Task> = (0..workflow.tasks).map(|task| self.task(TaskRef::whole(seq, task))).collect();
         let passed = self.stands(seq, &tasks, from);

@@ -108,7 +108,7 @@ impl State<'_> {
             list_keys(&workflow, workflow.status).into_iter().for_each(|key| self.mark(key));
         }
         if let Some(deadline) = deadline {
-            self.mark(table::due_workflow(deadline, seq));
+            self.set_workflow_timer(deadline, &workflow);
         }
         self.put_text(table::by_seq(tag::INPUT, seq), &new.input);
         for (place, task) in new.plan.tasks.iter().enumerate() {

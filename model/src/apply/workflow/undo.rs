@@ -66,7 +66,7 @@ impl State<'_> {
             let place = row::parse(self.rows(), &key, &place).unwrap_or_default();
             let at = TaskRef { item: TaskRef::UNDO, ..TaskRef::whole(seq, place) };
             if self.has_done_enough() {
-                return self.mark(table::due_task(self.now(), at));
+                return self.set_task_timer(self.now(), at);
             }
             match self.launch_undo(at) {
                 Ok(()) => return,

@@ -50,7 +50,8 @@ impl Index {
         self.seqs(rows, &(0..u64::MAX), order, max).len()
     }
 
-    fn seqs(&self, rows: &impl Read, within: &Range<u64>, order: Order, wanted: usize) -> Vec<u64> {
+    /// The first `wanted` of them within bounds.
+    pub(super) fn seqs(&self, rows: &impl Read, within: &Range<u64>, order: Order, wanted: usize) -> Vec<u64> {
         if within.is_empty() {
             return Vec::new();
         }

@@ -1,10 +1,11 @@
 //! Searches: what a filter takes, in the order of its seq or against it, a bounded number of rows a page.
 //!
 //! An index says which rows may match, the bounds of their time of birth cut it short, and each row is then held
-//! against the whole filter.
+//! against the whole filter. Where the marks of projects get further than the index, they say so in its place.
 
 mod index;
 mod plan;
+mod sieve;
 
 use std::ops::Range;
 
@@ -19,6 +20,7 @@ use crate::table::{self, tag};
 use crate::txn::Read;
 use crate::workflow::Workflow;
 use index::Index;
+use sieve::{Candidates, Sieve};
 
 /// So many bytes of metadata or errors that are read cost as much as a row.
 const BYTES_A_ROW: usize = 256;
@@ -32,6 +34,37 @@ pub enum Order {
     Oldest,
     /// The highest.
     Newest,
+}
+
+impl Order {
+    /// Of seqs, of which there are some.
+    fn first_of(self, seqs: &Range<u64>) -> u64 {
+        if self == Self::Oldest { seqs.start } else { seqs.end - 1 }
+    }
+
+    fn last_of(self, seqs: &Range<u64>) -> u64 {
+        if self == Self::Oldest { seqs.end - 1 } else { seqs.start }
+    }
+
+    /// Leaves those behind a seq.
+    fn pass(self, left: &mut Range<u64>, seq: u64) {
+        match self {
+            Self::Oldest => left.start = left.start.max(seq.saturating_add(1)),
+            Self::Newest => left.end = left.end.min(seq),
+        }
+    }
+
+    /// Leaves a seq, and those behind it.
+    fn go_to(self, left: &mut Range<u64>, seq: u64) {
+        match self {
+            Self::Oldest => left.start = seq,
+            Self::Newest => left.end = seq.saturating_add(1),
+        }
+    }
+
+    fn is_behind(self, seq: u64, other: u64) -> bool {
+        if self == Self::Oldest { seq > other } else { seq < other }
+    }
 }
 
 /// Which page of a search.
@@ -48,23 +81,24 @@ pub struct Paging {
 /// Jobs that match, and where the next page goes on; none at the end. A page may be short, even empty, and have a next one:
 /// it stops after [`limits::LIST_SCAN_MAX`] rows.
 pub fn search_jobs(rows: &impl Read, filter: &Filter, paging: Paging) -> (Vec<Job>, Option<u64>) {
-    let partition = partition(rows);
-    let search = Search { rows, filter, paging, table: tag::JOB, partition };
-    search.page(plan::of_jobs(rows, filter, partition), |seq| row::job(rows, seq), |at, job| Subject::Job(at, job))
+    let meta = meta(rows);
+    let search = Search { rows, filter, paging, table: tag::JOB, partition: meta.partition };
+    let (indexes, sieve) = (plan::of_jobs(rows, filter, meta.partition), Sieve::of(rows, filter, &meta));
+    search.page(indexes, sieve, |seq| row::job(rows, seq), |at, job| Subject::Job(at, job))
 }
 
 /// Likewise workflows, each with its metadata; parts of others are left out.
 pub fn search_workflows(rows: &impl Read, filter: &Filter, paging: Paging) -> (Vec<(Workflow, Bytes)>, Option<u64>) {
-    let partition = partition(rows);
+    let partition = meta(rows).partition;
     let search = Search { rows, filter, paging, table: tag::WORKFLOW, partition };
     let read = |seq| Some((super::workflow(rows, seq)?, super::workflow_metadata(rows, seq)));
-    search.page(plan::of_workflows(rows, filter, partition), read, |at, (workflow, metadata)| {
+    search.page(plan::of_workflows(rows, filter, partition), None, read, |at, (workflow, metadata)| {
         Subject::Workflow(at, workflow, metadata)
     })
 }
 
-fn partition(rows: &impl Read) -> u16 {
-    row::read::<Meta>(rows, &table::meta()).map_or(0, |meta| meta.partition)
+fn meta(rows: &impl Read) -> Meta {
+    row::read(rows, &table::meta()).unwrap_or_default()
 }
 
 struct Search<'a, R> {
@@ -80,6 +114,7 @@ impl<R: Read> Search<'_, R> {
     fn page<T>(
         &self,
         mut indexes: Vec<Index>,
+        mut sieve: Option<Sieve>,
         read: impl Fn(u64) -> Option<T>,
         subject: impl for<'t> Fn(u16, &'t T) -> Subject<'t>,
     ) -> (Vec<T>, Option<u64>) {
@@ -87,19 +122,21 @@ impl<R: Read> Search<'_, R> {
         let (limit, long_reads) = (limit.clamp(1, limits::LIST_PAGE_MAX), self.filter.long_reads());
         let born = |seq| subject(self.partition, &read(seq)?).number(Number::CreatedAt);
         let mut left = self.seqs_in_time(born);
-        let pass = |left: &mut Range<u64>, seq: u64| match order {
-            Order::Oldest => left.start = left.start.max(seq.saturating_add(1)),
-            Order::Newest => left.end = left.end.min(seq),
-        };
-        after.into_iter().for_each(|seq| pass(&mut left, seq));
+        after.into_iter().for_each(|seq| order.pass(&mut left, seq));
         let (mut found, mut last_found, mut bytes, mut cost) = (Vec::new(), None, 0, 0);
         loop {
             // Where few match, ever more are looked at in one go.
             let wanted = (limit - found.len() + 1).max(cost).min(limits::LIST_SCAN_MAX - cost);
             let seqs = index::merge(self.rows, &mut indexes, &left, order, wanted);
-            if seqs.is_empty() {
-                return (found, None);
-            }
+            let (Some(&first), Some(&reach)) = (seqs.first(), seqs.last()) else { return (found, None) };
+            order.go_to(&mut left, first);
+            let sifted = sieve
+                .as_mut()
+                .filter(|_| seqs.len() == wanted)
+                .and_then(|sieve| sieve.sift(self.rows, &left, order, wanted))
+                .filter(|sifted| order.is_behind(sifted.reach, reach));
+            let is_last = sifted.is_some() && sieve.as_ref().is_some_and(Sieve::is_spent);
+            let Candidates { seqs, reach } = sifted.unwrap_or(Candidates { seqs, reach });
             for seq in seqs {
                 if found.len() == limit || bytes > PAGE_BYTES {
                     return (found, last_found);
@@ -117,8 +154,11 @@ impl<R: Read> Search<'_, R> {
                 if cost >= limits::LIST_SCAN_MAX {
                     return (found, Some(seq));
                 }
-                pass(&mut left, seq);
             }
+            if is_last {
+                return (found, Some(reach));
+            }
+            order.pass(&mut left, reach);
         }
     }
 

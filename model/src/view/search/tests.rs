@@ -1,3 +1,5 @@
+mod projects;
+
 use std::cell::Cell;
 
 use proptest::prelude::*;
@@ -51,6 +53,7 @@ fn used(steps: &[(u8, u64)]) -> World {
             5 => Command::Cancel(n % 200),
             6 => Command::CancelWorkflow(n % 10),
             7 => Command::Purge(name("r")),
+            8 if n % 4 == 0 => Command::Raise(rules::Rules::newest()),
             _ => Command::Tick,
         });
     }
