@@ -38,13 +38,17 @@ def add_workflows(cluster: Cluster, times: list[float]) -> None:
         post(cluster, "workflows", {"name": "sleeper", "tasks": tasks})
 
 
+def until_no_run_sleeps(cluster: Cluster) -> None:
+    until_none(cluster, "blocked")
+
+
 def until_no_workflow_runs(cluster: Cluster) -> None:
     while json.loads(read(f"{cluster.urls[1]}/api/v1/workflows?status=running&limit=1"))["workflows"]:
         time.sleep(0.5)
 
 
 KINDS = {
-    "runs": (add_runs, lambda cluster: until_none(cluster, "blocked")),
+    "runs": (add_runs, until_no_run_sleeps),
     "workflows": (add_workflows, until_no_workflow_runs),
 }
 
