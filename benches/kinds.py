@@ -47,6 +47,11 @@ KINDS = {
     "projects": Kind(lambda number: {"project_id": f"p{scattered(number, PROJECTS)}"}),
     "unique": Kind(lambda number: {"unique_key": f"k{number}"}),
     "ordered": Kind(lambda number: {"order_key": f"k{scattered(number, PROJECTS)}"}),
+    "chained": Kind(lambda _: {"order_key": "k"}),
+    "limited": Kind(lambda _: {"concurrency_key": "k"}),
+    "fair": Kind(lambda number: {"fairness_key": f"k{number}"}),
+    "choosy": Kind(lambda number: {"project_id": f"p{scattered(number, PROJECTS)}", "requirements": {"gpu": "yes"}}),
+    "sticky": Kind(lambda number: {"sticky_key": f"k{number}"}),
 }
 
 

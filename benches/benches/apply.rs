@@ -1,4 +1,5 @@
-//! What one job costs in the state machine: enqueue, lease and ack in batches of 64 over an ordered map, a tick, and a list.
+//! What one job costs in the state machine: enqueue, lease and ack in batches of 64 over an ordered map, a tick, a list, and
+//! leases that pass a backlog.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -10,6 +11,7 @@ use bravo_model::{Command, Entry, Envelope, Key, Reply, Value, apply, limits, vi
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 
 const JOBS: u32 = 64;
+const BACKLOG: u32 = 20_000;
 
 type Rows = BTreeMap<Key, Value>;
 
@@ -125,5 +127,46 @@ fn marks(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, ticks, delays, marks);
+fn with_backlog(rules: u32, new: impl Fn(u32) -> NewJob) -> Rows {
+    let mut rows = Rows::new();
+    one(&mut rows, 1_000, Command::Raise(Rules::of_number(rules)));
+    for first in (0..BACKLOG).step_by(1_000) {
+        one(&mut rows, 1_000, Command::Enqueue((first..first + 1_000).map(&new).collect()));
+    }
+    rows
+}
+
+/// Leases, a millisecond apart, until the asker has the job behind the backlog.
+fn lease_until(rows: &mut Rows, asker: &Lease) -> Option<u64> {
+    (2_000..).find(|at| match one(rows, *at, Command::Lease(asker.clone())) {
+        Reply::Leased(leased) => leased.jobs.iter().any(|job| job.seq > BACKLOG.into()),
+        reply => panic!("a lease is answered by {reply:?}"),
+    })
+}
+
+fn passing(c: &mut Criterion) {
+    let mut group = c.benchmark_group("passing");
+    group.sample_size(10);
+    let host = |n: u32| BTreeMap::from([("host".to_owned(), n.to_string())]);
+    let keyed = |key: u32| NewJob { concurrency_key: Some(key.to_string()), ..job(256) };
+    let asker = Lease { labels: host(7), ..Lease::new(name("bench"), name("worker"), JOBS) };
+    for rules in [rules::CLASS_SEARCH - 1, rules::CLASS_SEARCH] {
+        for (what, mut rows, requirements) in [
+            ("20,000 hosts", with_backlog(rules, |n| NewJob { requirements: host(n + 8), ..job(256) }), host(7)),
+            ("2 hosts", with_backlog(rules, |n| NewJob { requirements: host(n % 2), ..job(256) }), host(7)),
+            ("20,000 jobs of a key", with_backlog(rules, |_| keyed(0)), BTreeMap::new()),
+        ] {
+            one(&mut rows, 1_000, Command::Enqueue(vec![NewJob { requirements, ..job(256) }]));
+            group.bench_function(format!("{what}, rules {rules}"), |b| {
+                b.iter_batched_ref(|| rows.clone(), |rows| lease_until(rows, &asker), BatchSize::PerIteration);
+            });
+        }
+        group.bench_function(format!("enqueue 20,000 with a key each, rules {rules}"), |b| {
+            b.iter_with_large_drop(|| with_backlog(rules, keyed));
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(all, benches, ticks, delays, marks, passing);
 criterion_main!(all);

@@ -14,8 +14,6 @@
 //! Lane 0 lives in the queue's stats. It is that of the project that came first and neither asks for a key nor
 //! requires anything: a queue of one project has no other, and no row in NEXT until a second lane is there.
 
-use std::collections::BTreeMap;
-
 use crate::Time;
 use crate::id::Name;
 use crate::job::Job;
@@ -58,12 +56,9 @@ pub(crate) fn plain_lane(project: &str) -> u64 {
 }
 
 /// A set of requirements as it stands in keys.
-fn class_of(requirements: &BTreeMap<String, String>) -> u64 {
-    if requirements.is_empty() {
-        return 0;
-    }
-    let parts: Vec<&str> = requirements.iter().flat_map(|(label, value)| [label.as_str(), value.as_str()]).collect();
-    table::half(&parts)
+pub(crate) fn class_of<'a>(requirements: impl Iterator<Item = (&'a String, &'a String)>) -> u64 {
+    let parts: Vec<&str> = requirements.flat_map(|(label, value)| [label.as_str(), value.as_str()]).collect();
+    if parts.is_empty() { 0 } else { table::half(&parts) }
 }
 
 impl State<'_> {
@@ -71,7 +66,7 @@ impl State<'_> {
     /// share the lane of its jobs without one.
     pub(crate) fn lane_for(&mut self, job: &Job) -> u64 {
         let queue = job.keeping.queue_number;
-        let class = class_of(&job.requirements);
+        let class = class_of(job.requirements.iter());
         let mut key = job.fairness_key.as_deref();
         let mut id = match self.find_lane(queue, job, key, class) {
             Ok(id) => return id,

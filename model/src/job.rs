@@ -244,7 +244,7 @@ pub enum Place {
     Open,
     /// In the ready order, come back from being parked.
     Returned,
-    /// Beside the ready order until its concurrency key has a free slot.
+    /// Beside the ready order until its concurrency key has a free slot that no earlier job will take.
     Parked,
     /// Behind another job of its order key.
     Behind,

@@ -17,6 +17,7 @@
 
 mod alike;
 mod apply;
+mod approval;
 pub mod artifact;
 mod attributes;
 pub mod audit;
@@ -39,6 +40,7 @@ pub mod invariant;
 pub mod job;
 mod job_row;
 pub mod key;
+mod key_backlog;
 mod label;
 pub mod lifecycle;
 pub mod limits;

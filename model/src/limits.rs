@@ -75,6 +75,12 @@ pub const DEAD_LETTERS_MAX: usize = 8;
 
 /// Things that one tick, purge or redrive entry does before it yields to other work.
 pub const SWEEP_MAX: u32 = 1_000;
+/// A tick or purge also yields once it has removed so many rows of runs and workflows.
+pub(crate) const CLEARED_ROWS_MAX: usize = 4_000;
+/// So many bytes of a journal count as one more of these rows.
+pub(crate) const CLEARED_ROW_BYTES: u64 = 1 << 10;
+/// A task or child that is stopped counts as so many.
+pub(crate) const STOP_ROWS: usize = 4;
 /// Bytes of one template's document.
 pub const TEMPLATE_BYTES_MAX: usize = 256 << 10;
 /// Bytes of what a template says that it is for.

@@ -72,6 +72,8 @@ pub(crate) struct State<'a> {
     pub(crate) made: usize,
     /// The work of expressions that the present command has run.
     pub(crate) spent: u64,
+    /// Rows of runs and workflows that the present command has removed, and what it has stopped, counted in such rows.
+    pub(crate) cleared: usize,
     /// What the present command has parsed for expressions.
     pub(crate) parsed: Parsed,
     /// Workflows that may be over for good, to be packed when the command is done.
@@ -137,6 +139,7 @@ impl<'a> State<'a> {
             steps: VecDeque::new(),
             made: 0,
             spent: 0,
+            cleared: 0,
             parsed: Parsed::default(),
             over: Vec::new(),
             happened: None,
@@ -294,13 +297,20 @@ impl<'a> State<'a> {
         self.meta.queues = self.meta.queues.saturating_sub(1);
     }
 
-    pub(crate) fn delete_all(&mut self, prefix: &Key) {
+    /// How many rows there were.
+    pub(crate) fn delete_all(&mut self, prefix: &Key) -> usize {
         let mut keys = Vec::new();
         row::walk(self.rows(), prefix, prefix, &mut |key, _| {
             keys.push(*key);
             true
         });
         keys.iter().for_each(|key| self.txn.delete(key));
+        keys.len()
+    }
+
+    /// Whether the present command leaves what else is to be removed or stopped to the next one.
+    pub(crate) fn has_cleared_enough(&self) -> bool {
+        self.rules >= rules::COUNTED_CLEARING && self.cleared >= limits::CLEARED_ROWS_MAX
     }
 
     /// A queue's rows.

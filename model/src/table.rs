@@ -34,6 +34,7 @@
 //! | 26 NEXT | #q 9-priority class vtime lane | - | while the lane has open jobs of that priority |
 //! | 27 IDLE | #q class vtime lane | - | while the lane is kept only since it is ahead |
 //! | 28 OWN | #q 9-priority half of h16(project) vtime lane | - | as NEXT, for those who ask for one project's jobs |
+//! | 29 KEY_BACKLOG | #q 12 of h16(project, key) 9-priority lane | `u64` open jobs of the concurrency key, of a sample | while it has any, from rules 16 on |
 //! | 30 DUE | time 01 seq | from rules 14 on whose it is, unless the job is leased | one per job that time will change |
 //! | 30 DUE | time 02 #q h16(project, key) | - | as the unique window |
 //! | 30 DUE | time 03 idempotency key | - | as the kept answer |
@@ -73,6 +74,8 @@
 //! | 73 UNPREPARED | wf task item | JSON text: a sub-workflow's input | until its template has said what it makes of it |
 //! | 74 WORKFLOW_METADATA | wf | JSON text | as the workflow, if it has any |
 //! | 75 WORKFLOW_ATTRIBUTE | h16(name, value) wf | - | as its metadata |
+//! | 76 APPROVAL | 0(u64) wf task, and half of h16(project) wf task | - | as an approval's row of WAITS, from FIRST_APPROVAL on |
+//! | 0e FIRST_APPROVAL | - | `u64` the first workflow that was made by rules 16 | for ever |
 //! | 50 NODE | id | [`crate::command::NodeRecord`] | meta group; until deleted |
 //! | 51 CLUSTER | - | its number | meta group; for ever |
 //! | 52 DEFINITION | h16(queue) | [`QueueDefinition`] | meta group; until deleted |
@@ -206,6 +209,7 @@ pub mod tag {
     pub const UNIQUES: u8 = 0x0b;
     pub const OVERTAKING: u8 = 0x0c;
     pub const FIRST_MARKED: u8 = 0x0d;
+    pub const FIRST_APPROVAL: u8 = 0x0e;
     pub const JOB: u8 = 0x10;
     pub const PAYLOAD: u8 = 0x11;
     pub const RESULT: u8 = 0x12;
@@ -225,6 +229,7 @@ pub mod tag {
     pub const NEXT: u8 = 0x26;
     pub const IDLE: u8 = 0x27;
     pub const OWN: u8 = 0x28;
+    pub const KEY_BACKLOG: u8 = 0x29;
     pub const DUE: u8 = 0x30;
     pub const UNIQUE: u8 = 0x40;
     pub const KEPT: u8 = 0x41;
@@ -263,6 +268,7 @@ pub mod tag {
     pub const UNPREPARED: u8 = 0x73;
     pub const WORKFLOW_METADATA: u8 = 0x74;
     pub const WORKFLOW_ATTRIBUTE: u8 = 0x75;
+    pub const APPROVAL: u8 = 0x76;
     pub const ARTIFACT: u8 = 0x80;
     pub const ARTIFACT_VERSION: u8 = 0x81;
     pub const ARTIFACT_LIST: u8 = 0x82;

@@ -155,7 +155,7 @@ impl State<'_> {
             Place::Parked
         } else {
             job.keeping.lane = self.lane_for(job);
-            Place::Open
+            if self.is_behind_key_backlog(job, hashes) { Place::Parked } else { Place::Open }
         };
     }
 
@@ -251,7 +251,7 @@ impl State<'_> {
             Some(job) => self.put_job(job),
             None => self.txn.delete(&table::by_seq(tag::JOB, seq)),
         }
-        self.count(old, new);
+        self.count(old, new, hashes);
         self.count_flow(old, new);
         self.count_usage(old, new);
         self.count_slot(old, new, hashes)
@@ -287,7 +287,7 @@ impl State<'_> {
         }
     }
 
-    fn count(&mut self, old: Option<&Job>, new: Option<&Job>) {
+    fn count(&mut self, old: Option<&Job>, new: Option<&Job>, hashes: &Hashes) {
         let leased = |job: Option<&Job>| job.is_some_and(|job| job.state == JobState::Leased);
         let open = |job: Option<&Job>| job.is_some_and(|job| job.keeping.place.is_open());
         if let Some(job) = new {
@@ -295,6 +295,7 @@ impl State<'_> {
             self.stats(queue).add(job.state, true);
             if open(new) && !open(old) {
                 self.lane_open(queue, job.keeping.lane, job.priority, true);
+                self.count_in_key_backlog(job, hashes, true);
                 self.wake(queue);
             }
         }
@@ -306,6 +307,7 @@ impl State<'_> {
             }
             if open(old) && !open(new) {
                 self.lane_open(queue, job.keeping.lane, job.priority, false);
+                self.count_in_key_backlog(job, hashes, false);
             }
             if leased(old) && !leased(new) {
                 let now = self.now();

@@ -98,7 +98,7 @@ export class App {
         return new Run(this.#cluster, id);
     }
 
-    /** What runs ask people at the moment: the oldest 1,000 questions, of one project or all that the key may see. */
+    /** What runs ask people at the moment: up to 1,000 questions, each project's oldest first, of one or of all. */
     async questions(options: { project?: string } = {}): Promise<OpenQuestion[]> {
         const asked = await this.#cluster.questions(options.project);
         return asked.map(({ job_id, name, title, data, schema }) => {

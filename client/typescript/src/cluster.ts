@@ -170,7 +170,7 @@ export interface Cluster {
     signal(id: string, name: string, value: unknown, kind?: Kind, idempotencyKey?: string): Promise<void>;
     /** A link to the page of a run's question, or without a name to its stream. */
     link(id: string, question: string | undefined, ttlMs: number | undefined): Promise<Signed>;
-    /** The oldest questions that are open, up to 1,000. */
+    /** Up to 1,000 questions that are open, each project's oldest first. */
     questions(project?: string): Promise<Asked[]>;
     /** What a run says, until it is over. */
     watch(id: string, signal?: AbortSignal): AsyncIterable<Heard>;

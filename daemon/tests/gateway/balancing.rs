@@ -263,3 +263,33 @@ async fn the_most_urgent_job_comes_first_in_whatever_partition_it_lies() {
     }
     assert_eq!(given, [9, 8, 7, 6, 4, 2, 1, 0]);
 }
+
+#[tokio::test]
+async fn an_urgent_job_for_other_workers_does_not_put_its_partition_first() {
+    let (node, _) = own_node(|config| config.cluster.partitions = 2).await;
+    let partition = |id: &str| id.split('-').next().unwrap().to_owned();
+    for (queue, wait_ms) in [("stuck-now", 0), ("stuck-waiting", 1_000)] {
+        // An idempotency key decides on the partition, so jobs come until each has some.
+        let mut keys = 0..;
+        let mut add_to = async |wanted: Option<(&str, bool)>, mut job: Value| loop {
+            job["queue"] = json!(queue);
+            let key = format!("{queue}-{}", keys.next().unwrap());
+            let answer =
+                call_at(node, Method::POST, "/api/v1/jobs", &[("idempotency-key", &key)], job.to_string()).await;
+            let id = answer.ok()["jobs"][0]["id"].as_str().unwrap().to_owned();
+            if wanted.is_none_or(|(home, is_there)| (partition(&id) == home) == is_there) {
+                break id;
+            }
+            call_at(node, Method::POST, &format!("/api/v1/jobs/{id}/cancel"), &[], "").await.ok();
+        };
+        let home = partition(&add_to(None, json!({"priority": 9, "requirements": {"gpu": "yes"}})).await);
+        for (priority, is_there) in [(2, true), (2, true), (8, false), (6, true), (5, false)] {
+            add_to(Some((&home, is_there)), json!({"priority": priority, "payload": priority})).await;
+        }
+        let mut given = Vec::new();
+        for _ in 0..5 {
+            given.push(lease(node, queue, json!({"worker_id": "w", "wait_ms": wait_ms})).await[0]["payload"].clone());
+        }
+        assert_eq!(given, [8, 6, 5, 2, 2], "{queue}");
+    }
+}

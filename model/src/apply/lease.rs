@@ -55,7 +55,7 @@ impl State<'_> {
             return Ok(Reply::Leased(Leased::default()));
         }
         let jobs = u64::from(lease.max).min(self.allowed(number, lease.held_max));
-        let (bytes, sight) = (u64::from(lease.bytes_max), Sight::new(jobs));
+        let (bytes, sight) = (u64::from(lease.bytes_max), Sight::new(jobs, self.rules));
         let mut budget = Budget { jobs, bytes, aside: limits::SWEEP_MAX, sight, first_lane: None };
         let mut jobs = Vec::new();
         while budget.jobs > 0 && budget.aside > 0 && self.give_front(number, lease, &mut budget, &mut jobs) {}
@@ -242,7 +242,7 @@ impl State<'_> {
         if self.queue(number).stats.open_all() == 0 || self.free_in_flight(number) == 0 {
             return Leased { jobs, more: false, next_at: None };
         }
-        if let Found::Nothing(kept) = self.find(number, lease, &mut Sight::new(1)) {
+        if let Found::Nothing(kept) = self.find(number, lease, &mut Sight::new(1, self.rules)) {
             return Leased { jobs, more: false, next_at: kept.until };
         }
         let queue = self.queue(number);

@@ -18,22 +18,72 @@ impl State<'_> {
             waiting.push((*key, table::last_u64(key)));
             waiting.len() < sweep
         });
+        let mut done = 0;
         for (key, seq) in &waiting {
+            if self.has_cleared_enough() {
+                break;
+            }
+            done += 1;
             match self.job(*seq) {
                 Some(job) => self.remove(&job),
                 None => self.txn.delete(key),
             }
         }
         let more = self.rows().first(&from, &to).is_some();
-        Reply::Swept { done: waiting.len() as u64, more }
+        Reply::Swept { done, more }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use crate::command::{Command, When};
+    use crate::testing::run::{gave, signal};
     use crate::testing::{World, name};
-    use crate::{JobState, Reply, view};
+    use crate::{JobState, QueueConfig, Reply, invariant, rules, view};
+
+    /// Forty runs that wait, with so many steps of so many bytes each.
+    fn runs(rules: u32, steps: usize, bytes: usize) -> World {
+        let mut world = World::new();
+        world.raise(rules);
+        world.set(QueueConfig { retention_ms: 1_000, ..QueueConfig::default() });
+        world.check = false;
+        for _ in 0..40 {
+            let seq = world.leased(|_| {});
+            let entries = (0..steps).map(|step| gave(&step.to_string(), &"1".repeat(bytes))).collect();
+            world.journal(seq, entries).expect("kept");
+            world.park(seq, vec![signal("go", None)]).expect("parked");
+        }
+        world
+    }
+
+    /// How many runs each of these commands removes.
+    fn rounds(world: &mut World, command: &Command) -> Vec<u64> {
+        let mut rounds = Vec::new();
+        while let Reply::Swept { done, more } = world.ask(command.clone()) {
+            rounds.push(done);
+            if !more {
+                break;
+            }
+        }
+        assert!((1..=40).all(|seq| world.state(seq).is_none()));
+        assert_eq!(invariant::check(&world.rows), []);
+        rounds
+    }
+
+    #[test]
+    fn a_purge_and_a_tick_remove_fewer_runs_whose_journals_are_long() {
+        let (earlier, counted) = (rules::COUNTED_CLEARING - 1, rules::COUNTED_CLEARING);
+        for (rules, steps, bytes, commands) in
+            [(earlier, 250, 1, 1), (counted, 250, 1, 3), (counted, 2, 200_000, 4), (counted, 5, 1, 1)]
+        {
+            let purges = rounds(&mut runs(rules, steps, bytes), &Command::Purge(name("q")));
+            assert_eq!((purges.len(), purges.iter().sum::<u64>()), (commands, 40));
+            let mut world = runs(rules, steps, bytes);
+            (1..=40).for_each(|seq| world.quick(Command::Cancel(seq)));
+            world.at += 1_000;
+            assert_eq!(rounds(&mut world, &Command::Tick), purges);
+        }
+    }
 
     #[test]
     fn a_purge_removes_what_waits_and_leaves_the_rest() {

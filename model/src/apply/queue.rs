@@ -38,7 +38,7 @@ impl State<'_> {
         Ok(Reply::Done)
     }
 
-    /// Lets parked jobs back after a raised limit. Keys beyond the bound follow as their leases end.
+    /// Lets parked jobs back after a raised limit. Keys beyond the bound follow as their leases begin or end.
     fn unpark_all(&mut self, number: u32) {
         let prefix = table::by_queue(tag::SLOT, number);
         let mut hashes: Vec<H16> = Vec::new();

@@ -75,7 +75,7 @@ impl State<'_> {
     pub(super) fn do_in_order(&mut self, rows: &[Key]) -> usize {
         for (done, key) in rows.iter().enumerate() {
             // A thousand schedules may each start a large workflow at the same hour.
-            if done > 0 && self.has_done_enough() {
+            if done > 0 && (self.has_done_enough() || self.has_cleared_enough()) {
                 return done;
             }
             if self.do_due(key).is_none() {

@@ -6,6 +6,7 @@ use super::{Census, differences};
 use crate::footprint::{Hashes, slot_key};
 use crate::idempotency::apart_until;
 use crate::job::{Job, JobState, Place};
+use crate::key_backlog;
 use crate::row::{self, Kept, Lane, Slot, Unique, step};
 use crate::table::{self, due, tag};
 use crate::txn::Key;
@@ -57,7 +58,9 @@ pub(super) fn slots_match(census: &Census) -> Vec<String> {
     if recount != stored {
         wrong.push(format!("counted {stored:?}, found {recount:?}"));
     }
-    let stuck = stored.iter().filter(|(_, slot)| slot.parked > 0 && slot.leased + slot.returned == 0);
+    let open = census.jobs.values().filter(|job| job.keeping.place.is_open());
+    let open: BTreeSet<Key> = open.filter_map(|job| slot_key(job, &Hashes::of(job))).collect();
+    let stuck = stored.iter().filter(|(key, slot)| slot.parked > 0 && slot.leased == 0 && !open.contains(key));
     wrong.extend(stuck.map(|(key, slot)| format!("{key:?} waits for nobody: {slot:?}")));
     wrong.extend(overtaken(census, &stored));
     wrong
@@ -85,6 +88,20 @@ fn overtaken(census: &Census, slots: &BTreeMap<Key, Slot>) -> Vec<String> {
         wrong.extend(first.map(|(_, _, job)| format!("job {} is parked beside a free slot that is its own", job.seq)));
     }
     wrong
+}
+
+/// The backlog of a concurrency key counts some jobs, and no more than its sample has.
+pub(super) fn key_backlogs_are_there(census: &Census) -> Vec<String> {
+    let mut recount: BTreeMap<Key, u64> = BTreeMap::new();
+    let sample = census.jobs.values().filter(|job| job.keeping.place.is_open() && key_backlog::is_counted(job.seq));
+    for key in sample.filter_map(|job| key_backlog::key_of(job, &Hashes::of(job))) {
+        *recount.entry(key).or_default() += 1;
+    }
+    let wrong = |(key, value): (Key, _)| {
+        let (counted, found) = (row::decode(&value).unwrap_or(0), recount.get(&key).copied().unwrap_or(0));
+        (!(1..=found).contains(&counted)).then(|| format!("{key:?} counts {counted} jobs of {found}"))
+    };
+    census.table(tag::KEY_BACKLOG).into_iter().filter_map(wrong).collect()
 }
 
 /// Lanes count the open and leased jobs there are, and stand in NEXT and IDLE as they should.

@@ -35,7 +35,7 @@ pub struct Violation {
 type Invariant = (&'static str, fn(&Census) -> Vec<String>);
 
 /// Every invariant.
-const ALL: [Invariant; 36] = [
+const ALL: [Invariant; 38] = [
     ("rows_decode", jobs::rows_decode),
     ("one_place_per_job", jobs::one_place_per_job),
     ("index_rows_follow_from_jobs", jobs::index_rows_follow_from_jobs),
@@ -49,6 +49,7 @@ const ALL: [Invariant; 36] = [
     ("marks_follow_from_jobs", stretches::marks_follow_from_jobs),
     ("order_heads_only_move", keys::order_heads_only_move),
     ("slots_match", keys::slots_match),
+    ("key_backlogs_are_there", keys::key_backlogs_are_there),
     ("lanes_match", keys::lanes_match),
     ("unique_points_back", keys::unique_points_back),
     ("unique_keys_are_counted", keys::unique_keys_are_counted),
@@ -64,6 +65,7 @@ const ALL: [Invariant; 36] = [
     ("unprepared_are_under_way", workflows::unprepared_are_under_way),
     ("task_times_have_due", workflows::task_times_have_due),
     ("no_orphans_of_workflows", workflows::no_orphans_of_workflows),
+    ("approvals_are_indexed", workflows::approvals_are_indexed),
     ("packed_are_over", workflows::packed_are_over),
     ("artifacts_match", artifacts::artifacts_match),
     ("chunks_are_counted", artifacts::chunks_are_counted),

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Census, differences};
 use crate::apply::workflow::list_keys;
+use crate::approval;
 use crate::job::JobState;
 use crate::row;
 use crate::table::{self, due, tag};
 use crate::txn::Key;
 use crate::workflow::packed;
-use crate::workflow::{NewTask, Phase, Status, Task, TaskRef, TaskState, Workflow};
+use crate::workflow::{Action, NewTask, Phase, Status, Task, TaskRef, TaskState, Workflow};
 
 fn workflows(census: &Census) -> BTreeMap<u64, Workflow> {
     let decoded = |(key, value)| row::decode::<Workflow>(&value).map(|workflow| (table::last_u64(&key), workflow));
@@ -212,4 +213,18 @@ pub(super) fn packed_are_over(census: &Census) -> Vec<String> {
         (!over || empty).then(|| format!("workflow {seq} is packed and not over, or empty ({empty})"))
     };
     census.table(tag::PACKED).into_iter().filter_map(wrong).collect()
+}
+
+/// From the first such workflow on, the index has the approvals that wait, and nothing else.
+pub(super) fn approvals_are_indexed(census: &Census) -> Vec<String> {
+    let first = approval::first_indexed(&census.table(tag::FIRST_APPROVAL)).unwrap_or(u64::MAX);
+    let (workflows, specs) = (workflows(census), census.table(tag::SPEC));
+    let indexed = |wait: &Key| {
+        let at = table::waiting_task(wait).filter(|at| at.workflow >= first)?;
+        let spec: NewTask = row::read(&specs, &table::of_workflow(tag::SPEC, at.workflow, &[at.task]))?;
+        let workflow = workflows.get(&at.workflow).filter(|_| spec.action == Action::Approval)?;
+        Some(approval::keys(at, &workflow.project))
+    };
+    let expected = census.keys(tag::WAITS).iter().filter_map(indexed).flatten().collect();
+    differences("APPROVAL", &expected, &census.keys(tag::APPROVAL))
 }

@@ -7,9 +7,10 @@
 //! ```
 //!
 //! Only fronts are looked at, a bounded number of them a lease, so that what others wait for is passed by
-//! however much there is of it. No priority uses up what the lower ones need to be seen. Where there are more
-//! classes than one lease looks at, each begins elsewhere, by the clock, and none is out of sight for good. A lease
+//! however much there is of it. No priority uses up what the lower ones need to be seen. A lease
 //! that has used up its looks ends: it never gives what is only next among what it has still seen.
+
+mod classes;
 
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ use crate::Time;
 use crate::command::{Lease, Sticky};
 use crate::limits;
 use crate::row::{self, Lane, PRIORITIES, Stats};
+use crate::rules;
 use crate::table;
 use crate::txn::{Key, Read};
 
@@ -61,6 +63,12 @@ pub(crate) enum Found {
 pub(crate) struct Sight {
     /// Rows that may still be looked at.
     looks: u32,
+    /// Whether the rules let it look classes up by the asker's labels.
+    searches: bool,
+    /// Rows that may still be looked at for that.
+    search_looks: usize,
+    /// The classes that those labels make, once they were needed.
+    sets: Option<Vec<u64>>,
     /// Classes whose jobs the asker may have, by priority, as far as they were found; found out once a command.
     classes: [Option<Vec<u64>>; PRIORITIES],
     /// Priorities of which there is more than a whole lease sees, and nothing for the asker in what it saw.
@@ -73,10 +81,24 @@ pub(crate) struct Sight {
 
 impl Sight {
     /// For so many jobs.
-    pub(crate) fn new(jobs: u64) -> Self {
+    pub(crate) fn new(jobs: u64, rules: u32) -> Self {
         let jobs = u32::try_from(jobs.min(limits::LEASE_JOBS_MAX.into())).unwrap_or(0);
         let looks = limits::LOOKS_MAX + limits::LOOKS_PER_JOB * jobs;
-        Self { looks, classes: Default::default(), passed: [false; PRIORITIES], has_given: false, saw_sticky: false }
+        Self {
+            looks,
+            searches: rules >= rules::CLASS_SEARCH,
+            search_looks: classes::SEARCH_LOOKS,
+            sets: None,
+            classes: Default::default(),
+            passed: [false; PRIORITIES],
+            has_given: false,
+            saw_sticky: false,
+        }
+    }
+
+    /// For a look from outside a command. The rules matter only among several lanes.
+    fn of_view(rows: &impl Read, stats: &Stats) -> Self {
+        Self::new(1, if stats.lanes == 0 { rules::OLDEST } else { rules::of(rows).number })
     }
 
     /// A job was given.
@@ -127,11 +149,7 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
         for (higher, priority) in (0..).zip(open.rev()) {
             // Each priority may use an equal part of what is left.
             self.reserve = self.sight.looks - self.sight.looks / (count - higher);
-            let found = match self.stats.lanes {
-                0 => self.only_lane(priority),
-                _ => self.classes(priority),
-            };
-            if let Some(found) = found {
+            if let Some(found) = self.next_of(priority) {
                 return found;
             }
             if self.is_short {
@@ -146,7 +164,10 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
         Found::Nothing(self.kept)
     }
 
-    fn only_lane(&mut self, priority: u8) -> Option<Found> {
+    fn next_of(&mut self, priority: u8) -> Option<Found> {
+        if self.stats.lanes > 0 {
+            return self.classes(priority);
+        }
         self.is_for_asker(&self.stats.lane0).then(|| self.front(priority, 0, false)).flatten()
     }
 
@@ -155,7 +176,7 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
         // The class without requirements has the number 0: it is always met, wherever the round began.
         let mut best = self.lanes(priority, 0);
         let known = self.sight.classes.get_mut(usize::from(priority)).and_then(Option::take);
-        let classes = known.unwrap_or_else(|| self.survey(priority));
+        let classes = known.unwrap_or_else(|| self.find_classes(priority));
         for class in &classes {
             best = match (best, self.lanes(priority, *class)) {
                 (Some(best), Some(found)) if found.0 < best.0 => Some(found),
@@ -167,37 +188,6 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
             *known = Some(classes);
         }
         best.map(|(_, found)| found)
-    }
-
-    /// Goes round the classes: those with requirements whose jobs the asker may have. Takes half of the looks that
-    /// there are.
-    fn survey(&mut self, priority: u8) -> Vec<u64> {
-        let (reserve, is_short) = (self.reserve, self.is_short);
-        self.reserve += self.sight.looks.saturating_sub(reserve) / 2;
-        let begin = begin(self.now);
-        let mut classes = Vec::new();
-        for (mut from, to) in [(begin, u64::MAX), (1, begin.saturating_sub(1))] {
-            let end = table::after(&self.class(priority, to));
-            while from <= to
-                && let Some((key, _)) = self.look(&self.class(priority, from), &end)
-            {
-                let (class, next) = if self.lease.project.is_some() {
-                    // The classes of a shelf are looked at one by one.
-                    let shelf = u64::from(table::shelf_in(&key)) << 56;
-                    (Some(shelf), shelf.checked_add(1 << 56))
-                } else {
-                    let class = table::class_of(&key);
-                    let judged = self.is_lane_for_asker(table::last_u64(&key));
-                    (judged.is_none_or(|(is_for_asker, _)| is_for_asker).then_some(class), class.checked_add(1))
-                };
-                classes.extend(class);
-                let Some(next) = next else { break };
-                from = next;
-            }
-        }
-        // Not to have gone all the way round is usual.
-        (self.reserve, self.is_short) = (reserve, is_short);
-        classes
     }
 
     /// The prefix of the lanes of a class; for an asker who is for one project alone, of the shelf that it is on.
@@ -220,7 +210,7 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
         loop {
             let (key, _) = self.look(&from, &end)?;
             let place = (table::vtime_of(&key), table::last_u64(&key));
-            match self.is_lane_for_asker(place.1) {
+            match self.judge(place.1, |lane| (self.is_for_asker(lane), lane.class != 0)) {
                 None => return Some((place, Found::Empty(priority, place.1))),
                 Some((true, requires)) => {
                     if let Some(found) = self.front(priority, place.1, requires) {
@@ -228,28 +218,42 @@ impl<'a, R: Read + ?Sized> Picker<'a, R> {
                     }
                 }
                 Some((false, _)) if self.lease.project.is_none() => return None,
+                Some((false, _)) if self.sight.searches && class != 0 => {
+                    from = self.skip_on_shelf(priority, class, place)?;
+                    continue;
+                }
                 Some((false, _)) => {}
             }
             from = table::after(&key);
         }
     }
 
-    /// Whether the asker may have the lane's jobs, and whether they require anything; none: it is not there.
-    fn is_lane_for_asker(&mut self, lane: u64) -> Option<(bool, bool)> {
+    /// Where a project's next lane of a class can be on its shelf, behind a lane of another class: no sooner than the next one
+    /// of that class among all projects.
+    fn skip_on_shelf(&mut self, priority: u8, class: u64, (vtime, lane): (u64, u64)) -> Option<Key> {
+        let from = table::after(&table::next(self.queue, priority, class, vtime, lane));
+        let (key, _) = self.look(&from, &table::after(&table::next_class(self.queue, priority, class)))?;
+        let whose = table::half(&[self.lease.project.as_ref()?.as_str()]);
+        Some(table::own(self.queue, priority, (whose, class), table::vtime_of(&key), table::last_u64(&key)))
+    }
+
+    /// What is to be said of a lane; none: it is not there.
+    fn judge<T>(&self, lane: u64, say: impl FnOnce(&Lane) -> T) -> Option<T> {
         if lane == 0 {
-            return Some((self.is_for_asker(&self.stats.lane0), false));
+            return Some(say(&self.stats.lane0));
         }
-        let judge = |lane: &Lane| (self.is_for_asker(lane), lane.class != 0);
         match self.lanes.and_then(|lanes| lanes.get(&(self.queue, lane))) {
-            Some(lane) => lane.as_ref().map(judge),
-            None => row::read::<Lane>(self.rows, &table::lane(self.queue, lane)).as_ref().map(judge),
+            Some(lane) => lane.as_ref().map(say),
+            None => row::read::<Lane>(self.rows, &table::lane(self.queue, lane)).as_ref().map(say),
         }
     }
 
     fn is_for_asker(&self, lane: &Lane) -> bool {
-        let Lease { project, labels, .. } = self.lease;
-        project.as_ref().is_none_or(|project| project.as_str() == lane.project)
-            && lane.requirements.iter().all(|(label, value)| labels.get(label) == Some(value))
+        self.lease.project.as_ref().is_none_or(|project| project.as_str() == lane.project) && self.has_labels_for(lane)
+    }
+
+    fn has_labels_for(&self, lane: &Lane) -> bool {
+        lane.requirements.iter().all(|(label, value)| self.lease.labels.get(label) == Some(value))
     }
 
     /// The first job of a lane, over its slots.
@@ -354,7 +358,7 @@ pub enum Limits {
 
 /// What a queue has for an asker whose limits let some jobs out; see [`crate::view::offer`].
 pub(crate) fn offer(rows: &impl Read, (number, stats): (u32, &Stats), lease: &Lease, ready: u64, now: Time) -> Offer {
-    let mut sight = Sight::new(1);
+    let mut sight = Sight::of_view(rows, stats);
     let offer = match Picker::new(rows, (number, stats), None, (lease, &mut sight), now).find() {
         Found::Front(Front { lane: 0, .. }) => Offer { ready, front: Some(stats.lane0.vtime), ..Offer::default() },
         Found::Front(Front { lane, .. }) => {
@@ -365,6 +369,12 @@ pub(crate) fn offer(rows: &impl Read, (number, stats): (u32, &Stats), lease: &Le
         Found::Nothing(Kept { until, slots, alike }) => Offer { until, slots, alike, ..Offer::default() },
     };
     Offer { depends_on_slots: sight.saw_sticky, ..offer }
+}
+
+/// Whether a queue has a job of this priority for the asker, whatever its limits let out.
+pub(crate) fn has_job(rows: &impl Read, queue: (u32, &Stats), priority: u8, asker: &Lease, now: Time) -> bool {
+    let mut sight = Sight::of_view(rows, queue.1);
+    Picker::new(rows, queue, None, (asker, &mut sight), now).next_of(priority).is_some()
 }
 
 #[cfg(test)]

@@ -21,6 +21,11 @@ pub fn state(queue: u32, state: JobState, seq: u64) -> Key {
     key(tag::STATE, &[&queue.to_be_bytes(), &[state as u8], &seq.to_be_bytes()])
 }
 
+/// The prefix of STATE for one state.
+pub(crate) fn in_state(queue: u32, state: JobState) -> Key {
+    key(tag::STATE, &[&queue.to_be_bytes(), &[state as u8]])
+}
+
 /// The priority as it stands in keys: the highest first.
 pub(crate) fn rank(priority: u8) -> u8 {
     limits::PRIORITY_MAX.saturating_sub(priority)
@@ -51,6 +56,11 @@ pub(crate) fn ready_lane(queue: u32, priority: u8, lane: u64) -> Key {
 /// PARKED.
 pub fn parked(queue: u32, hash: &H16, priority: u8, ready_seq: u64) -> Key {
     key(tag::PARKED, &[&queue.to_be_bytes(), hash, &[rank(priority)], &ready_seq.to_be_bytes()])
+}
+
+/// KEY_BACKLOG.
+pub(crate) fn key_backlog(queue: u32, hash: &H16, priority: u8, lane: u64) -> Key {
+    key(tag::KEY_BACKLOG, &[&queue.to_be_bytes(), &hash[..12], &[rank(priority)], &lane.to_be_bytes()])
 }
 
 /// TURN.

@@ -1,7 +1,8 @@
 //! Keys of workflows, their tasks, and schedules.
 
-use super::{H16, due, h16, key, tag};
+use super::{H16, due, h16, half, key, tag};
 use crate::Time;
+use crate::id::Name;
 use crate::txn::Key;
 use crate::workflow::{Status, TaskRef};
 
@@ -45,6 +46,22 @@ pub(crate) fn named(tag: u8, workflow: u64, name: &str) -> Key {
 /// SIGNAL and WAITS.
 pub(crate) fn of_signal(tag: u8, workflow: u64, name: &str, n: u32) -> Key {
     key(tag, &[&workflow.to_be_bytes(), &h16(&[name]), &n.to_be_bytes()])
+}
+
+/// The prefix of APPROVAL for a project, or for all.
+pub(crate) fn approvals(project: Option<&Name>) -> Key {
+    key(tag::APPROVAL, &[&project.map_or(0, |project| half(&[project.as_str()])).to_be_bytes()])
+}
+
+/// APPROVAL.
+pub(crate) fn approval(project: Option<&Name>, workflow: u64, task: u32) -> Key {
+    key(tag::APPROVAL, &[&approvals(project).as_slice()[1..], &workflow.to_be_bytes(), &task.to_be_bytes()])
+}
+
+/// The task in a key of WAITS or APPROVAL.
+pub(crate) fn waiting_task(key: &Key) -> Option<TaskRef> {
+    let workflow = key.as_slice().get(if key.tag() == tag::APPROVAL { 9 } else { 1 }..)?.first_chunk()?;
+    Some(TaskRef::whole(u64::from_be_bytes(*workflow), last_u32(key)))
 }
 
 /// BY_STATUS; newest first.

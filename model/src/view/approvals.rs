@@ -1,12 +1,13 @@
-//! Tasks that wait for an approval. They are found among those that wait for a signal, which have a table.
+//! Tasks that wait for an approval. Those of workflows from before their index are found among all that wait for a signal.
 
+use crate::approval;
 use crate::row;
 use crate::table::{self, tag};
 use crate::txn::{Key, Read};
-use crate::workflow::{Action, NewTask, Task, TaskRef, Workflow};
+use crate::workflow::{Action, NewTask, Task, Workflow};
 use crate::{Name, Time};
 
-/// Waits for signals that one read looks at.
+/// Waits that one read looks at.
 const LOOKS_MAX: usize = 1_000;
 
 /// A task that waits for an approval.
@@ -30,14 +31,7 @@ pub fn approvals(
     after: &[u8],
     limit: usize,
 ) -> (Vec<Approval>, Option<Vec<u8>>) {
-    let prefix = table::key(tag::WAITS, &[]);
-    let last = Key::new(after.get(..Key::BYTES_MAX).unwrap_or(after));
-    let from = if last.tag() == tag::WAITS { table::after(&last) } else { prefix };
-    let mut waits = Vec::new();
-    row::walk(rows, &from, &prefix, &mut |key, _| {
-        waits.push(*key);
-        waits.len() <= LOOKS_MAX
-    });
+    let waits = waits_after(rows, project, Key::new(after.get(..Key::BYTES_MAX).unwrap_or(after)));
     let mut found = Vec::new();
     for (looked_at, key) in (1..).zip(&waits) {
         found.extend(approval(rows, key).filter(|found| project.is_none_or(|own| *own == found.workflow.project)));
@@ -48,9 +42,30 @@ pub fn approvals(
     (found, None)
 }
 
+/// The next rows, one more than a read looks at: all waits of the workflows from before the index, and then that.
+fn waits_after(rows: &impl Read, project: Option<&Name>, last: Key) -> Vec<Key> {
+    let (all, index) = (table::key(tag::WAITS, &[]), table::approvals(project));
+    let unindexed_end = approval::first_indexed(rows).map_or(table::after(&all), |seq| table::by_seq(tag::WAITS, seq));
+    let (from, from_index) = match (last.tag(), table::waiting_task(&last)) {
+        (tag::WAITS, _) => (table::after(&last), index),
+        (tag::APPROVAL, Some(at)) => (unindexed_end, table::after(&table::approval(project, at.workflow, at.task))),
+        _ => (all, index),
+    };
+    let mut waits = Vec::new();
+    for (from, to) in [(from, unindexed_end), (from_index, table::after(&index))] {
+        if from < to && waits.len() <= LOOKS_MAX {
+            rows.scan(&from, &to, &mut |key, _| {
+                waits.push(*key);
+                waits.len() <= LOOKS_MAX
+            });
+        }
+    }
+    waits
+}
+
 fn approval(rows: &impl Read, wait: &Key) -> Option<Approval> {
-    let seq = u64::from_be_bytes(*wait.as_slice().get(1..)?.first_chunk()?);
-    let at = TaskRef::whole(seq, table::last_u32(wait));
+    let at = table::waiting_task(wait)?;
+    let seq = at.workflow;
     let spec: NewTask = row::read(rows, &table::of_workflow(tag::SPEC, seq, &[at.task]))?;
     if spec.action != Action::Approval {
         return None;

@@ -8,7 +8,7 @@
 //!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows,
 //!                search_workflows, workflow_metadata, gathered, approvals
 //!   queues       queue, queues, load, lanes, deliverable, deliverable_at, offer, held, lendable, loans, lent, urgency,
-//!                leasable
+//!                leasable, next_priority, ready_by_priority
 //!   artifacts    artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves, put_away,
 //!                shard_refs, stays
 //!   the clock    now, next_due
@@ -49,7 +49,7 @@ pub use list::{Page, list};
 pub use pending::{Pending, pending};
 pub use queue::{
     Limits, Offer, QueueLoad, QueueView, definition, definitions, deliverable, deliverable_at, held, lendable, lent,
-    load, loans, offer, open_by_priority, queue, queues, ready_by_priority, urgency,
+    load, loans, next_priority, offer, open_by_priority, queue, queues, ready_by_priority, urgency,
 };
 pub use run::{OpenQuestion, entry, has_child, journal, link_secret, question, questions, run, waits};
 pub use scaling::{scaling_events, scaling_memories, scaling_memory, scalings};

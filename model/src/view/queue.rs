@@ -126,15 +126,29 @@ pub fn deliverable_at(rows: &impl Read, name: &Name, now: Time) -> (u64, Option<
     (open.jobs, open.until)
 }
 
-/// Ready jobs of the queue, by priority; none if its limits let none out at that time.
-pub fn ready_by_priority(rows: &impl Read, name: &Name, now: Time) -> [u64; PRIORITIES] {
-    match counted(rows, name) {
-        Some((number, stats)) if open(rows, (number, &stats), now.max(super::now(rows))).jobs > 0 => stats.open,
-        _ => [0; PRIORITIES],
+/// Ready jobs of the asker's queue, by priority, where a priority has one for it; none if the limits let none out at that time.
+pub fn ready_by_priority(rows: &impl Read, asker: &Lease, now: Time) -> [u64; PRIORITIES] {
+    let now = now.max(super::now(rows));
+    let Some((number, stats)) = letting_out(rows, &asker.queue, now) else { return [0; PRIORITIES] };
+    let mut ready = stats.open;
+    for (priority, jobs) in (0..).zip(&mut ready) {
+        if *jobs > 0 && !pick::has_job(rows, (number, &stats), priority, asker, now) {
+            *jobs = 0;
+        }
     }
+    ready
 }
 
-/// The same before its limits, for who asks many partitions: the name is hashed once.
+/// The priority of the next job for an asker who was told that there is one. So the lowest priority is not looked into.
+pub fn next_priority(rows: &impl Read, asker: &Lease, now: Time) -> Option<u8> {
+    let now = now.max(super::now(rows));
+    let (number, stats) = letting_out(rows, &asker.queue, now)?;
+    let mut priorities = (0..PRIORITIES as u8).zip(stats.open).filter(|(_, jobs)| *jobs > 0).map(|(of, _)| of);
+    let lowest = priorities.next();
+    priorities.rfind(|priority| pick::has_job(rows, (number, &stats), *priority, asker, now)).or(lowest)
+}
+
+/// Ready jobs by priority, whosever they are and before all limits, for who asks many partitions: the name is hashed once.
 pub fn open_by_priority<R: Read>(name: &Name) -> impl Fn(&R) -> [u64; PRIORITIES] + use<R> {
     let key = row::queue_number_key(name);
     move |rows| {
@@ -222,6 +236,11 @@ struct Open {
 fn counted(rows: &impl Read, name: &Name) -> Option<(u32, Stats)> {
     let number = row::queue_number(rows, name)?;
     Some((number, row::read(rows, &table::by_queue(tag::STATS, number))?))
+}
+
+/// The same if it has ready jobs that its limits let out.
+fn letting_out(rows: &impl Read, name: &Name, now: Time) -> Option<(u32, Stats)> {
+    counted(rows, name).filter(|(number, stats)| open(rows, (*number, stats), now).jobs > 0)
 }
 
 fn open(rows: &impl Read, (number, stats): (u32, &Stats), now: Time) -> Open {

@@ -112,7 +112,7 @@ class App:
         return Workflow(self, name, tasks)
 
     async def questions(self, *, project: str | None = None) -> list[Question]:
-        """What runs ask people at the moment: the oldest 1,000, of one project or of all that the key may see."""
+        """What runs ask people at the moment: up to 1,000, each project's oldest first, of one or of all."""
         query = urlencode({"limit": 1000} | ({} if project is None else {"project_id": project}))
         if self._memory is not None and present() is None:
             await self._memory.settle()

@@ -52,6 +52,7 @@ pub fn tables() -> Vec<SpillTable> {
         SpillTable::oldest(tag::RELEASED),
         SpillTable::oldest(tag::HEAD),
         SpillTable::oldest(tag::SLOT),
+        SpillTable::oldest(tag::KEY_BACKLOG),
         SpillTable::last(tag::RUN),
         SpillTable::last(tag::WAIT),
         SpillTable::last(tag::TASK_OF_JOB),

@@ -122,7 +122,7 @@ pub(super) async fn first_jobs(app: &Arc<App>, call: &Call, wanted: LeaseCall) -
     let waits = Instant::now() < until;
     let leased = match asks.as_slice() {
         // The wait itself finds what is ready, with fewer calls.
-        [(lease, _)] if waits && !app.dispatch.has_priorities(&lease.queue) => Undelivered::new(&app.dispatch),
+        [(lease, _)] if waits && !app.dispatch.has_priorities(lease) => Undelivered::new(&app.dispatch),
         [_] if waits => ready_jobs(app, &asks).await.unwrap_or_else(|_| Undelivered::new(&app.dispatch)),
         _ => ready_jobs(app, &asks).await?,
     };

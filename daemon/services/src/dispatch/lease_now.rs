@@ -23,12 +23,13 @@ use super::{Dispatch, Profile};
 const PEEK_MAX: Duration = Duration::from_millis(500);
 
 impl Dispatch {
-    /// Whether jobs of several priorities lie in several partitions, so that who is asked first matters.
-    pub fn has_priorities(&self, queue: &Name) -> bool {
+    /// Whether the asker's jobs of several priorities lie in several partitions, so that who is asked first matters.
+    pub fn has_priorities(&self, asker: &Lease) -> bool {
+        let queue = &asker.queue;
         // Each lease call comes here, and for most queues their counts settle it.
         let versions = self.cluster.job_groups().map(|group| group.replica.state.version()).sum();
         self.mixed.or_find((versions, queue.clone()), || before_limits(&self.cluster, queue).is_some())
-            && ByPriority::of(&self.cluster, queue).is_some()
+            && ByPriority::of(&self.cluster, asker).is_some()
     }
 
     /// Whether other partitions than this one are worth asking for a call that began then. They are not if this node's replicas
@@ -81,7 +82,7 @@ impl Dispatch {
         let shares = self.shares.of(&lease.queue, &profile, self.cluster.partitions());
         let leased = Undelivered::new(self);
         let mut gathered = Gathered { leased, left: lease.max, bytes_max: lease.bytes_max, failed: None };
-        if let Some(mut ready) = ByPriority::of(&self.cluster, &lease.queue) {
+        if let Some(mut ready) = ByPriority::of(&self.cluster, &lease) {
             while let Some(ask) = ready.next(gathered.left).filter(|_| !gathered.is_full()) {
                 let jobs = gathered.ask(self, &shares, &lease, ask).await;
                 ready.gave(ask, jobs);

@@ -40,7 +40,7 @@ impl Dispatch {
         let offer = self.ready_or_register(group, from, &lease);
         if priority_min > 0 {
             // Partitions give what is most urgent first.
-            let ready = view::ready_by_priority(&*group.replica.state.read(), &lease.queue, group.replica.clock.now());
+            let ready = view::ready_by_priority(&*group.replica.state.read(), &lease, group.replica.clock.now());
             let urgent: u64 = ready.iter().skip(priority_min.into()).sum();
             lease.max = lease.max.min(u32::try_from(urgent).unwrap_or(u32::MAX));
         }

@@ -1,6 +1,7 @@
 //! Priorities over partitions. Each partition gives its most urgent jobs first, and knows of no other one: where jobs of
 //! several priorities lie in several partitions, whoever asks takes from each what is more urgent than all others have.
 
+use bravo_model::command::Lease;
 use bravo_model::row::PRIORITIES;
 use bravo_model::{Name, view};
 use bravo_storage::state::StateStore;
@@ -9,7 +10,7 @@ use rand::seq::SliceRandom;
 use bravo_cluster::Cluster;
 use bravo_common::ids::partition_group;
 
-/// What is ready where, by this node's replicas, which may be a moment behind.
+/// What is ready where for one asker, by this node's replicas, which may be a moment behind.
 pub(super) struct ByPriority(Vec<Ready>);
 
 /// A partition, and its jobs by priority.
@@ -27,10 +28,10 @@ pub(super) struct Ask {
 
 impl ByPriority {
     /// None if it does not matter whom one asks: all is in one partition, or of one priority.
-    pub(super) fn of(cluster: &Cluster, queue: &Name) -> Option<Self> {
-        let mut all = differing(before_limits(cluster, queue)?.into_iter().filter_map(|(partition, _)| {
+    pub(super) fn of(cluster: &Cluster, asker: &Lease) -> Option<Self> {
+        let mut all = differing(before_limits(cluster, &asker.queue)?.into_iter().filter_map(|(partition, _)| {
             let replica = &cluster.group(partition_group(partition))?.replica;
-            Some((partition, view::ready_by_priority(&*replica.state.read(), queue, replica.clock.now())))
+            Some((partition, view::ready_by_priority(&*replica.state.read(), asker, replica.clock.now())))
         }))?;
         // Of jobs that are alike no partition's are always first.
         all.shuffle(&mut rand::rng());

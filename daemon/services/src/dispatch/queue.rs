@@ -55,6 +55,8 @@ struct State {
 pub struct QueueDispatch {
     queue: Name,
     profile: Arc<Profile>,
+    /// A lease of no jobs for anybody in this line.
+    look: Lease,
     shares: Arc<Mutex<Shares>>,
     slow_start: Duration,
     sticky_wait_ms: u64,
@@ -100,7 +102,10 @@ impl QueueDispatch {
         let shelves = (0..cluster.partitions()).map(|_| Shelf::default()).collect();
         let draws = Draws::new(stable(queue.as_str()) ^ cluster.node);
         let (config, flow) = (&dispatch.balance.config, Flow::new(Instant::now()));
+        let nobody = Name::parse("worker_id", "peek").unwrap_or_else(|_| queue.clone());
+        let (project, labels) = (profile.project.clone(), profile.labels.clone());
         let this = Arc::new(Self {
+            look: Lease { project, labels, ..Lease::new(queue.clone(), nobody, 0) },
             shares: dispatch.shares.of(&queue, &profile, cluster.partitions()),
             queue,
             profile,
@@ -238,7 +243,7 @@ impl QueueDispatch {
                 return None;
             }
             if let Some((partition, ready, chosen)) = self.best(cluster, &mut state) {
-                let first = || Some(ByPriority::of(cluster, &self.queue)?.first_in(partition as u16));
+                let first = || Some(ByPriority::of(cluster, &self.look)?.first_in(partition as u16));
                 match self.reserve(&mut state, chosen, (ready, first), gate.as_deref()) {
                     Some((waiter, max)) => break (partition, waiter, max),
                     // Its credit was taken by another line at this very moment.
@@ -278,7 +283,7 @@ impl QueueDispatch {
         let State { waiters, shelves, draws, asked, .. } = state;
         let is_led_here = |partition| cluster.leads(partition_group(partition as u16));
         let are_several = shelves.iter().filter(|shelf| shelf.unclaimed().is_some()).nth(1).is_some();
-        let priority = |partition| if are_several { next_priority(cluster, &self.queue, partition as u16) } else { 0 };
+        let priority = |partition| if are_several { next_priority(cluster, &self.look, partition as u16) } else { 0 };
         let (shares, now) = (self.shares.lock(), Instant::now().into_std());
         let stocked = stocked(shelves, *asked, priority, |partition| shares.ahead(partition, now), is_led_here);
         drop(shares);
@@ -352,15 +357,7 @@ impl QueueDispatch {
 
     fn peek(self: &Arc<Self>, cluster: &Arc<Cluster>, partition: u16, ask: UnderWay) -> BoxFuture<'static, Asked> {
         let asked = move |answer| Asked { partition, waiter: None, ask, gate: None, answer };
-        let Ok(worker) = Name::parse("worker_id", "peek") else {
-            return Box::pin(async move { asked(None) });
-        };
-        let lease = Lease {
-            project: self.profile.project.clone(),
-            labels: self.profile.labels.clone(),
-            ..Lease::new(self.queue.clone(), worker, 0)
-        };
-        let (cluster, shares) = (cluster.clone(), self.shares.clone());
+        let (cluster, shares, lease) = (cluster.clone(), self.shares.clone(), self.look.clone());
         Box::pin(async move { asked(shares::lease(&cluster, &shares, partition, lease, 0).await.ok()) })
     }
 

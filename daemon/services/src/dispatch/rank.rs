@@ -5,9 +5,9 @@ use std::time::Instant;
 
 use bravo_cluster::Cluster;
 use bravo_common::ids::partition_group;
-use bravo_model::{Name, limits, view};
+use bravo_model::command::Lease;
+use bravo_model::{limits, view};
 
-use super::priorities::top;
 use super::shares::Shares;
 
 /// What speaks for asking a partition, the weightiest first: the greatest is asked.
@@ -33,13 +33,12 @@ impl Rank {
     }
 }
 
-/// Priority of a partition's next job, by this node's replica.
-pub(super) fn next_priority(cluster: &Cluster, queue: &Name, partition: u16) -> usize {
+/// Priority of a partition's next job for the asker, by this node's replica.
+pub(super) fn next_priority(cluster: &Cluster, asker: &Lease, partition: u16) -> usize {
     let Some(group) = cluster.group(partition_group(partition)) else { return 0 };
-    let ready = view::ready_by_priority(&*group.replica.state.read(), queue, group.replica.clock.now());
-    let priority = top(&ready);
-    if priority.is_some_and(|priority| priority != usize::from(limits::PRIORITY_DEFAULT)) {
+    let priority = view::next_priority(&*group.replica.state.read(), asker, group.replica.clock.now());
+    if priority.is_some_and(|priority| priority != limits::PRIORITY_DEFAULT) {
         cluster.keep_current();
     }
-    priority.unwrap_or_default()
+    priority.unwrap_or_default().into()
 }

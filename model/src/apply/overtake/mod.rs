@@ -85,6 +85,8 @@ impl State<'_> {
                 let behind = &front[..front.partition_point(|key| *key < from)];
                 let (done, from, stuck_at) = self.overtake(from, behind, &mut crowd);
                 overtaking.from = Some(from.as_slice().to_vec());
+                // Whatever that reader removed or stopped, the front gets on too.
+                self.cleared = 0;
                 let room = limits::SWEEP_MAX as usize - done;
                 (done + self.do_in_order(&behind[..behind.len().min(room)]), self.first_due(), stuck_at)
             }
@@ -119,9 +121,11 @@ impl State<'_> {
         if is_at_front {
             *crowd = Crowd::default();
         }
-        let Skimmed { rows, sample, count, .. } = self.skim(stuck_at, crowd);
+        let Skimmed { rows, sample, count, is_through, .. } = self.skim(stuck_at, crowd);
         if is_at_front && count > 2 * rows.len() {
             *crowd = Crowd::of_removals();
+        } else if is_through && self.rules >= rules::COUNTED_CLEARING {
+            // A few rows that take a tick each are no crowd.
         } else if !crowd.take_in(&sample, LOOKED_AT_MAX / 2) {
             overtaking.jump(stuck_at, self.now());
         }

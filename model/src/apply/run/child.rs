@@ -126,7 +126,9 @@ impl State<'_> {
                 && (child.is_workflow || !is_asked())
         };
         let children = self.rows_of::<Child>(tag::CHILD, seq).into_iter().map(|(_, child)| child);
+        let read = children.len();
         let open: Vec<Child> = children.filter(is_to_stop).take(limits::CHILDREN_CANCELLED_MAX + 1).collect();
+        self.cleared += read + open.len() * limits::STOP_ROWS;
         let mut stopped = 0;
         for child in open {
             if stopped >= limits::CHILDREN_CANCELLED_MAX {

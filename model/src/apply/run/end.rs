@@ -2,6 +2,7 @@
 
 use crate::finish::LEASE_EXPIRED;
 use crate::job::{Job, JobState};
+use crate::limits;
 use crate::row;
 use crate::rules;
 use crate::run::{Child, Run};
@@ -40,8 +41,9 @@ impl State<'_> {
             self.txn.delete(&child.parent_key());
         }
         for table in [tag::JOURNAL, tag::TOLD, tag::ASKED, tag::CHILD] {
-            self.delete_all(&table::by_seq(table, job.seq));
+            self.cleared += self.delete_all(&table::by_seq(table, job.seq));
         }
+        self.cleared += ((run.bytes + run.signal_bytes) / limits::CLEARED_ROW_BYTES) as usize;
         self.txn.delete(&table::by_seq(tag::RUN, job.seq));
         self.count_row(tag::RUNS, false);
     }

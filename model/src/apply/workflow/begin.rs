@@ -164,8 +164,8 @@ impl State<'_> {
             }
             Action::Workflow { .. } => task.child = self.launch_part(at, spec, &task, input)?,
             Action::Timer(_) => {}
-            Action::Signal(name) => self.await_signal(at, name),
-            Action::Approval => self.await_signal(at, spec.id.as_str()),
+            Action::Signal(name) => self.await_signal(at, name, false),
+            Action::Approval => self.await_signal(at, spec.id.as_str(), true),
         }
         task.state = TaskState::Running;
         task.error = None;

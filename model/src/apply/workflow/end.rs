@@ -282,6 +282,7 @@ impl State<'_> {
     }
 
     pub(super) fn stop(&mut self, at: TaskRef) {
+        self.cleared += limits::STOP_ROWS;
         let task = self.task(at);
         if let Some(job) = task.job.and_then(|seq| self.job(seq)) {
             match job.state {

@@ -42,6 +42,7 @@ impl State<'_> {
         let may_have_dead_jobs = matches!(workflow.status, Status::Failed | Status::Cancelled);
         if may_have_dead_jobs {
             let rows = packed::read(self.rows(), workflow.seq);
+            self.cleared += rows.as_ref().map_or(0, |rows| rows.len());
             let is_task = |key: &Key| key.as_slice().first() == Some(&tag::TASK);
             for (key, task) in rows.into_iter().flatten().filter(|(key, _)| is_task(key)) {
                 let task = row::parse::<Task>(self.rows(), &key, &task);
@@ -57,6 +58,7 @@ impl State<'_> {
             }
             keys.iter().for_each(|key| self.txn.delete(key));
             left -= keys.len();
+            self.cleared += keys.len();
             if left == 0 {
                 return Some(());
             }

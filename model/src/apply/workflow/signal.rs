@@ -66,7 +66,7 @@ impl State<'_> {
     }
 
     /// Takes a signal that was kept, or waits for one.
-    pub(super) fn await_signal(&mut self, at: TaskRef, name: &str) {
+    pub(super) fn await_signal(&mut self, at: TaskRef, name: &str, is_approval: bool) {
         match row::front(self.rows(), &table::named(tag::SIGNAL, at.workflow, name)) {
             Some((key, payload)) => {
                 self.txn.delete(&key);
@@ -77,7 +77,12 @@ impl State<'_> {
                 let ending = self.taken(at, payload);
                 self.steps.push_back(Step::Ended(at, ending));
             }
-            None => self.mark(table::of_signal(tag::WAITS, at.workflow, name, at.task)),
+            None => {
+                self.mark(table::of_signal(tag::WAITS, at.workflow, name, at.task));
+                if is_approval {
+                    self.index_approval(at, true);
+                }
+            }
         }
     }
 
@@ -86,7 +91,10 @@ impl State<'_> {
         let Some(spec) = self.spec(at) else { return };
         let name = match &spec.action {
             Action::Signal(name) => name,
-            Action::Approval => spec.id.as_str(),
+            Action::Approval => {
+                self.index_approval(at, false);
+                spec.id.as_str()
+            }
             _ => return,
         };
         self.txn.delete(&table::of_signal(tag::WAITS, at.workflow, name, at.task));

@@ -70,6 +70,7 @@ impl State<'_> {
             return Err(Refusal::new(Code::InvalidArgument, "workflows lie too deep in each other"));
         }
         self.put(table::key(tag::LAST_WORKFLOW, &[]), &seq);
+        self.index_approvals_from(seq);
         let deadline = new.deadline.map(|when| match when {
             When::At(time) => time,
             When::In(ms) => now.saturating_add(ms),

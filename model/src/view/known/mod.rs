@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::Time;
 use crate::id::Name;
 use crate::job::{Job, JobState};
+use crate::label::Label;
 use crate::row;
 use crate::schedule::cron::Ticks;
 use crate::schedule::{ScheduleRow, Target, Timetable};
@@ -22,6 +23,8 @@ use crate::workflow::{Action, Plan, Status};
 
 /// Ticks of schedules that are looked for beyond the next one of each, all together: each is some arithmetic.
 const TICKS_MAX: usize = 500;
+/// So many due rows that bring no jobs, as those of removals, count as one look: their records are not read.
+const PASSED_A_LOOK: usize = 32;
 /// Workflows under way that are counted at most.
 const WORKFLOWS_MAX: u32 = 20_000;
 /// A lease of which so small a part is left was not extended when it should have been, twice.
@@ -65,7 +68,7 @@ impl Known {
     }
 }
 
-/// What is known of the next `slots` slots of `slot_ms` from `now`. At most `looks.0` rows of the due table are looked at,
+/// What is known of the next `slots` slots of `slot_ms` from `now`. At most `looks.0` due jobs and schedules are read,
 /// the nearest first, and `looks.1` tasks of workflows that are under way.
 pub fn known(rows: &impl Read, now: Time, (slot_ms, slots): (u64, u32), looks: (usize, usize)) -> Known {
     let slot_ms = slot_ms.max(1);
@@ -87,14 +90,14 @@ pub fn known(rows: &impl Read, now: Time, (slot_ms, slots): (u64, u32), looks: (
 }
 
 fn due_rows(rows: &impl Read, known: &mut Known, slots: &Slots, looks: usize) {
-    let (mut left, mut found) = (looks, Vec::new());
+    let (mut left, mut found) = (looks.saturating_mul(PASSED_A_LOOK), Vec::new());
     let prefix = table::key(tag::DUE, &[]);
-    row::walk(rows, &prefix, &prefix, &mut |key, _| {
+    row::walk(rows, &prefix, &prefix, &mut |key, value| {
         let Some((at, kind, what)) = table::split_due(key) else { return true };
-        left = left.saturating_sub(1);
-        match kind {
-            due::JOB | due::SCHEDULE if at < slots.end => found.push((at, kind, what.to_vec())),
-            _ => {}
+        let may_bring_jobs = kind == due::SCHEDULE || (kind == due::JOB && *value != Label::REMOVAL);
+        left = left.saturating_sub(if may_bring_jobs { PASSED_A_LOOK } else { 1 });
+        if may_bring_jobs && at < slots.end {
+            found.push((at, kind, what.to_vec()));
         }
         at < slots.end && left > 0
     });

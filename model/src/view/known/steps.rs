@@ -8,34 +8,61 @@ use crate::id::Name;
 use crate::job::{Job, JobState};
 use crate::row::{self, Flow};
 use crate::table::{self, tag};
-use crate::txn::Read;
+use crate::txn::{Key, Read};
 use crate::workflow::{Action, NewTask, Phase, Status, Task, TaskRef, TaskState, Workflow};
 
-/// Looks at `looks` tasks that are under way, and at as many that wait for them, of all workflows together.
+/// Looks at `looks` tasks that are under way, and at as many that wait for them, of all workflows together. If these are not all,
+/// it does the same for later workflows that a worker is at: the oldest may all be waiting for something.
 pub(super) fn steps(rows: &impl Read, known: &mut Known, slots: &Slots, looks: usize) {
-    let mut under_way: Vec<TaskRef> = Vec::new();
-    let prefix = table::key(tag::RUNNING, &[]);
-    if looks > 0 {
-        row::walk(rows, &prefix, &prefix, &mut |key, _| {
-            under_way.extend(table::task_of(key));
-            under_way.len() < looks
-        });
-    }
-    let (mut means, mut left) = (Means::default(), looks);
-    let mut seen = BTreeSet::new();
-    for tasks in under_way.chunk_by(|a, b| a.workflow == b.workflow) {
-        let Some(workflow) = tasks.first().and_then(|task| workflow(rows, task.workflow)) else { continue };
-        let ends: Vec<End> = tasks.iter().map(|at| end(rows, slots, *at, &mut means)).collect();
-        let root = root(rows, &workflow);
-        seen.extend(ends.iter().filter_map(|end| Some((end.queue.clone()?, root))));
-        if workflow.status == Status::Running && workflow.phase == Phase::Forward {
-            released(rows, known, slots, &ends, &mut left);
+    let oldest = under_way(rows, [table::key(tag::RUNNING, &[])], looks);
+    let later = oldest.last().filter(|_| oldest.len() == looks).map(|last| {
+        let workflows = worked_on(rows, looks).into_iter().filter(|seq| *seq > last.workflow);
+        under_way(rows, workflows.map(|seq| table::by_seq(tag::RUNNING, seq)), looks)
+    });
+    let (mut means, mut seen) = (Means::default(), BTreeSet::new());
+    for under_way in [oldest].into_iter().chain(later) {
+        let mut left = looks;
+        for tasks in under_way.chunk_by(|a, b| a.workflow == b.workflow) {
+            let Some(workflow) = tasks.first().and_then(|task| workflow(rows, task.workflow)) else { continue };
+            let ends: Vec<End> = tasks.iter().map(|at| end(rows, slots, *at, &mut means)).collect();
+            let root = root(rows, &workflow);
+            seen.extend(ends.iter().filter_map(|end| Some((end.queue.clone()?, root))));
+            if workflow.status == Status::Running && workflow.phase == Phase::Forward {
+                released(rows, known, slots, &ends, &mut left);
+            }
         }
     }
     for (queue, _) in seen {
         let count = known.workflows.entry(queue).or_default();
         *count = count.saturating_add(1);
     }
+}
+
+/// The first keys under some prefixes.
+fn first_keys(rows: &impl Read, prefixes: impl IntoIterator<Item = Key>, most: usize) -> Vec<Key> {
+    let mut keys = Vec::new();
+    for prefix in prefixes {
+        if keys.len() >= most {
+            break;
+        }
+        row::walk(rows, &prefix, &prefix, &mut |key, _| {
+            keys.push(*key);
+            keys.len() < most
+        });
+    }
+    keys
+}
+
+fn under_way(rows: &impl Read, prefixes: impl IntoIterator<Item = Key>, most: usize) -> Vec<TaskRef> {
+    first_keys(rows, prefixes, most).iter().filter_map(table::task_of).collect()
+}
+
+/// The workflows of leased jobs, of which so many are looked at.
+fn worked_on(rows: &impl Read, most: usize) -> BTreeSet<u64> {
+    let queues = first_keys(rows, [table::key(tag::STATS, &[])], usize::MAX);
+    let leased = queues.iter().map(|queue| table::in_state(table::last_u32(queue), JobState::Leased));
+    let task = |job: &Key| row::read::<TaskRef>(rows, &table::by_seq(tag::TASK_OF_JOB, table::last_u64(job)));
+    first_keys(rows, leased, most).iter().filter_map(task).map(|at| at.workflow).collect()
 }
 
 /// A task, or an item of one, that is under way.

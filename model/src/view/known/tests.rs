@@ -1,12 +1,12 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::Payload;
 use crate::command::{Ack, Command, When};
 use crate::reply::{LeasedJob, Reply};
 use crate::schedule::{NewSchedule, Overlap};
 use crate::testing::{World, name, new_job, task};
 use crate::workflow::{NewTask, NewWorkflow};
+use crate::{Payload, QueueConfig, rules};
 
 const SLOT_MS: u64 = 15_000;
 const SLOTS: (u64, u32) = (SLOT_MS, 60);
@@ -72,6 +72,18 @@ fn delayed_jobs_are_counted_in_the_slots_in_which_they_will_be_ready() {
     assert_eq!(world.coming("q"), [(0, 2), (1, 1), (2, 1)], "not what is too late, nor what will be dead by then");
     let two = known(&world.rows, world.at, SLOTS, (3, 0)).coming.values().sum::<u32>();
     assert_eq!(two, 2, "the nearest ones, and the deadline has a row too");
+}
+
+#[test]
+fn jobs_that_are_removed_hide_none_that_come_after_them() {
+    let mut world = World::new();
+    world.raise(rules::NEWEST);
+    world.set(QueueConfig { retention_ms: 1_000, ..QueueConfig::default() });
+    world.quick(Command::Enqueue(vec![new_job(); 500]));
+    (1..=500).for_each(|seq| world.quick(Command::Cancel(seq)));
+    world.add(|job| job.run_at = Some(When::In(20_000)));
+    assert_eq!(world.coming("q"), [(1, 1)]);
+    assert_eq!(known(&world.rows, world.at, SLOTS, (10, 0)).coming, Coming::new(), "passing them has a bound too");
 }
 
 #[test]
@@ -155,6 +167,17 @@ fn a_step_is_expected_when_all_that_it_waits_for_should_end() {
     world.end(&a);
     assert_eq!(world.coming("next"), [(1, 1)], "c is ready, d waits for its timer alone");
     assert_eq!(world.known().workflows, [(name("next"), 1)].into());
+}
+
+#[test]
+fn older_workflows_that_only_wait_hide_none_that_is_worked_on() {
+    let mut world = World::new();
+    world.measure();
+    world.check = false;
+    (0..150).for_each(|_| world.begin(vec![NewTask { action: Action::Approval, ..task("ok", &[]) }]));
+    world.begin(vec![task("a", &[]), next("b", &["a"])]);
+    world.leases(1);
+    assert_eq!((world.coming("next"), world.known().workflows), (vec![(1, 1)], [(name("q"), 1)].into()));
 }
 
 #[test]

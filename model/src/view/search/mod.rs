@@ -26,6 +26,8 @@ use sieve::{Candidates, Sieve};
 const BYTES_A_ROW: usize = 256;
 /// Bytes of metadata and errors after which a page ends.
 const PAGE_BYTES: usize = 4 << 20;
+/// Where rows are so many seqs apart, reading them gets a page as far as marks do. So it goes on when those are used up.
+const THIN_SEQS: u64 = 200;
 
 /// Which come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,7 +137,8 @@ impl<R: Read> Search<'_, R> {
                 .filter(|_| seqs.len() == wanted)
                 .and_then(|sieve| sieve.sift(self.rows, &left, order, wanted))
                 .filter(|sifted| order.is_behind(sifted.reach, reach));
-            let is_last = sifted.is_some() && sieve.as_ref().is_some_and(Sieve::is_spent);
+            let is_thin = reach.abs_diff(first) >= THIN_SEQS * seqs.len() as u64;
+            let is_last = !is_thin && sifted.is_some() && sieve.as_ref().is_some_and(Sieve::is_spent);
             let Candidates { seqs, reach } = sifted.unwrap_or(Candidates { seqs, reach });
             for seq in seqs {
                 if found.len() == limit || bytes > PAGE_BYTES {

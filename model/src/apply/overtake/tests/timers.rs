@@ -116,3 +116,17 @@ fn only_the_newer_rules_label_timers_and_a_workflow_that_is_over_is_a_removal() 
         assert_eq!(labels.collect::<Vec<_>>(), expected.map(|(kind, is_removal)| (kind, is_new.then_some(is_removal))));
     }
 }
+
+#[test]
+fn a_few_deadlines_that_take_a_tick_each_stay_in_order() {
+    let mut world = world(rules::COUNTED_CLEARING);
+    let count = u64::from(PATIENCE_TICKS) + 5;
+    for n in 0..count {
+        world.sleeper_with(vec![10 * AT; 1_000], |new| new.deadline = Some(When::At(AT + n)));
+    }
+    world.at = AT + 100;
+    for done in 1..=count {
+        assert_eq!(world.ask(Command::Tick), Reply::Swept { done: 1, more: done < count });
+        assert_eq!(view::workflow(&world.rows, done).map(|of| of.status), Some(Status::Failed));
+    }
+}

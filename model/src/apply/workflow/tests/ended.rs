@@ -2,6 +2,9 @@
 
 use super::*;
 use crate::apply::workflow::PARTS;
+use crate::command::When;
+use crate::rules;
+use crate::testing::run::end_of;
 
 #[test]
 fn what_is_over_is_removed_when_it_was_kept_long_enough() {
@@ -14,6 +17,55 @@ fn what_is_over_is_removed_when_it_was_kept_long_enough() {
     assert_eq!(view::workflow(&world.rows, seq), None);
     world.tick(7 * 86_400_000);
     assert_eq!(view::next_due(&world.rows), None);
+}
+
+#[test]
+fn a_tick_removes_fewer_workflows_where_they_have_many_rows() {
+    for (rules, at_once) in [(rules::COUNTED_CLEARING - 1, true), (rules::COUNTED_CLEARING, false)] {
+        // The rows of the first are packed into one.
+        for tasks in [100, 1_000] {
+            let mut world = World::new();
+            world.raise(rules);
+            world.check = false;
+            let plan = || (0..tasks).map(|n| task(&format!("t{n}"), if n == 0 { &[] } else { &["t0"] })).collect();
+            for _ in 0..30 {
+                let seq = world.start(NewWorkflow { retention_ms: 100, ..new(plan()) });
+                world.ask(Command::CancelWorkflow(seq));
+            }
+            world.at += 100;
+            assert!(matches!(world.ask(Command::Tick), Reply::Swept { done, .. } if (done == 30) == at_once));
+            world.tick(0);
+            assert!((1..=30).all(|seq| view::workflow(&world.rows, seq).is_none()));
+        }
+    }
+}
+
+#[test]
+fn a_tick_stops_fewer_workflows_and_runs_where_they_have_much_under_way() {
+    let keys: Vec<String> = (0..100).map(|n| format!("t{n}")).collect();
+    let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
+    let workflow = |world: &mut World| {
+        let tasks = keys.iter().map(|id| task(id, &[])).collect();
+        world.start(NewWorkflow { deadline: Some(When::In(100)), ..new(tasks) });
+    };
+    let run = |world: &mut World| {
+        let seq = world.leased(|_| {});
+        world.spawn(seq, &keys, |child| child.job.queue = name("children"));
+        world.park(seq, vec![end_of("t0")]).expect("parked");
+        world.ask(Command::Cancel(seq));
+    };
+    for (start, queue, at_once) in [(&workflow as &dyn Fn(&mut World), "q", 10), (&run, "children", 8)] {
+        for (rules, at_once) in [(rules::COUNTED_CLEARING - 1, 30), (rules::COUNTED_CLEARING, at_once)] {
+            let mut world = World::new();
+            world.raise(rules);
+            world.check = false;
+            (0..30).for_each(|_| start(&mut world));
+            world.at += 100;
+            assert_eq!(world.ask(Command::Tick), Reply::Swept { done: at_once, more: at_once < 30 });
+            world.tick(0);
+            assert_eq!(view::queue(&world.rows, &name(queue)).expect("it is there").count(JobState::Cancelled), 3_000);
+        }
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! What tasks wait for: signals and approvals.
 
 use super::*;
+use crate::rules;
 
 #[test]
 fn a_signal_is_kept_until_a_task_waits_for_it() {
@@ -66,4 +67,54 @@ fn an_approval_has_one_answer_and_its_retry_another() {
     assert_eq!(world.task_state(seq, "ok"), TaskState::Running, "nothing is left of the first answer");
     world.ask(answer("true"));
     assert_eq!(world.status(seq), Status::Succeeded);
+}
+
+fn start_waiting(world: &mut World, project: &str, action: Action) -> u64 {
+    let wait = NewTask { action, timeout_ms: Some(5_000), ..task("ok", &[]) };
+    world.start(NewWorkflow { project: name(project), ..new(vec![wait]) })
+}
+
+/// The workflows of all approvals, and the pages that they take.
+fn approvals(world: &World, project: Option<&str>, limit: usize) -> (Vec<u64>, usize) {
+    let page = |after: &[u8]| view::approvals(&world.rows, project.map(name).as_ref(), after, limit);
+    let pages: Vec<_> = std::iter::successors(Some(page(&[])), |(_, next)| next.as_deref().map(page)).collect();
+    (pages.iter().flat_map(|(found, _)| found).map(|found| found.workflow.seq).collect(), pages.len())
+}
+
+#[test]
+fn an_approval_is_on_the_first_page_however_many_others_wait() {
+    for (rules, pages) in [(rules::APPROVAL_INDEX - 1, 3), (rules::APPROVAL_INDEX, 1)] {
+        for (others, project) in [(Action::Signal("go".into()), None), (Action::Approval, Some("own"))] {
+            let mut world = World::new();
+            world.raise(rules);
+            world.check = false;
+            (0..2_500).for_each(|_| _ = start_waiting(&mut world, "other", others.clone()));
+            let seq = start_waiting(&mut world, "own", Action::Approval);
+            assert_eq!(approvals(&world, project, 100), (vec![seq], pages));
+        }
+    }
+}
+
+#[test]
+fn approvals_from_before_and_after_their_index_are_listed_in_order_until_they_end() {
+    let mut world = World::new();
+    let start_some = |world: &mut World| ["a", "b", "a"].map(|of| start_waiting(world, of, Action::Approval));
+    let old = start_some(&mut world);
+    world.raise(rules::APPROVAL_INDEX);
+    let new = start_some(&mut world);
+    for limit in 1..8 {
+        assert_eq!(approvals(&world, None, limit).0, [old, new].concat());
+        assert_eq!(approvals(&world, Some("b"), limit).0, [old[1], new[1]]);
+    }
+    for [approved, cancelled, _] in [old, new] {
+        world.ask(Command::Signal { seq: approved, name: "ok".into(), payload: text("true") });
+        world.ask(Command::CancelWorkflow(cancelled));
+    }
+    assert_eq!(approvals(&world, None, 9).0, [old[2], new[2]]);
+    world.tick(5_000);
+    assert_eq!(approvals(&world, None, 9), (vec![], 1));
+    for seq in [old[2], new[2]] {
+        world.ask(Command::RetryWorkflow(seq));
+    }
+    assert_eq!(approvals(&world, Some("a"), 1).0, [old[2], new[2]]);
 }

@@ -88,23 +88,31 @@ fn a_shorter_index_is_still_used_for_a_project_with_many_jobs() {
 }
 
 #[test]
-fn a_page_reads_so_many_marks_and_the_next_goes_on_from_there() {
-    let mut world = world();
-    world.raise(rules::PROJECT_MARKS);
-    let mut rare = vec![world.add(|job| job.project = name("rare"))];
-    for _ in 0..5_000 {
-        // The last job of a stretch, so that its row has full length.
-        let seqs = (2 * SEQS - 2 - meta(&world.rows).last_seq % SEQS) % SEQS;
-        world.skip_seqs(seqs);
-        world.add(|_| {});
-    }
-    rare.push(world.add(|job| job.project = name("rare")));
-    let filter = Filter::parse(Kind::Jobs, "project = rare", 0).unwrap();
-    for order in [Order::Oldest, Order::Newest] {
-        let (jobs, next) = search_jobs(&world.rows, &filter, Paging { order, after: None, limit: 10 });
-        let stretches = next.map_or(0, |next| next.abs_diff(jobs[0].seq) / SEQS);
-        assert!(jobs.len() == 1 && (4_096..4_120).contains(&stretches), "{stretches}");
-        assert_eq!(found(&world.rows, "project = rare", order, 10), rare);
+fn a_page_reads_so_many_marks_and_goes_on_by_rows_only_where_few_are_left() {
+    for jobs_at_ends in [0, 30] {
+        let mut world = world();
+        world.raise(rules::PROJECT_MARKS);
+        let mut rare = vec![world.add(|job| job.project = name("rare"))];
+        enqueue(&mut world, "q", jobs_at_ends, |_| "p".into());
+        for _ in 0..5_000 {
+            // The last job of a stretch, so that its row has full length.
+            let seqs = (2 * SEQS - 2 - meta(&world.rows).last_seq % SEQS) % SEQS;
+            world.skip_seqs(seqs);
+            world.add(|_| {});
+        }
+        enqueue(&mut world, "q", jobs_at_ends, |_| "p".into());
+        rare.push(world.add(|job| job.project = name("rare")));
+        let filter = Filter::parse(Kind::Jobs, "project = rare", 0).unwrap();
+        for order in [Order::Oldest, Order::Newest] {
+            let (jobs, next) = search_jobs(&world.rows, &filter, Paging { order, after: None, limit: 10 });
+            if jobs_at_ends == 0 {
+                assert_eq!((jobs.len(), next), (2, None));
+            } else {
+                let stretches = next.map_or(0, |next| next.abs_diff(jobs[0].seq) / SEQS);
+                assert!(jobs.len() == 1 && (4_096..4_120).contains(&stretches), "{stretches}");
+            }
+            assert_eq!(found(&world.rows, "project = rare", order, 10), rare);
+        }
     }
 }
 

@@ -1,0 +1,75 @@
+"""How long a job waits beside a backlog that is not for its worker, or that is removed. Needs Linux.
+
+python3 benches/passing.py FOLDER_OF_PROGRAMS [--only CASE...] [--jobs N] [--port N]
+"""
+
+import argparse
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+from at_once import observe, sweep
+from calls import fill
+from cluster import QUEUE, Cluster
+from kinds import KINDS, PROJECTS, Json, Kind, post
+
+NEIGHBOUR = "neighbour"
+PATIENCE_S = 120
+STEPS = 200
+RUNS_AT_A_TIME = 20
+
+
+def until_leased(cluster: Cluster, fields: Json, labels: dict[str, str]) -> str:
+    """A new job, and a worker that keeps all that it gets until it has that one."""
+    (wanted,) = post(cluster, "jobs", {"jobs": [{"queue": QUEUE, **fields}]})["jobs"]
+    lease = {"worker_id": "w", "labels": labels, "max": 10, "wait_ms": 1_000, "lease_ms": 3_600_000}
+    began = time.monotonic()
+    while (seconds := time.monotonic() - began) < PATIENCE_S:
+        if any(job["id"] == wanted["id"] for job in post(cluster, f"queues/{QUEUE}/lease", lease)["jobs"]):
+            return f"{(time.monotonic() - began) * 1e3:.0f} ms"
+    return f"more than {seconds:.0f} s"
+
+
+def key(cluster: Cluster, jobs: int) -> None:
+    fill(cluster, KINDS["limited"], range(jobs))
+    print(f"behind {jobs} jobs of one concurrency key: {until_leased(cluster, {}, {})}", flush=True)
+
+
+def hosts(cluster: Cluster, jobs: int) -> None:
+    fill(cluster, Kind(lambda number: {"requirements": {"host": f"h{number % PROJECTS}"}}), range(jobs))
+    for host in ("a", "b", "c"):
+        waited = until_leased(cluster, {"requirements": {"host": host}}, {"host": host, "zone": "z"})
+        print(f"beside {jobs} jobs for {PROJECTS} other hosts: {waited}", flush=True)
+
+
+def journals(cluster: Cluster, jobs: int) -> None:
+    runs = jobs // STEPS
+    entries = [{"key": f"step-{step}", "value": f"{step:0100}"} for step in range(STEPS)]
+    for _ in range(runs // RUNS_AT_A_TIME):
+        post(cluster, "jobs", {"jobs": [{"queue": QUEUE}] * RUNS_AT_A_TIME})
+        leased = post(cluster, f"queues/{QUEUE}/lease", {"worker_id": "w", "max": RUNS_AT_A_TIME})["jobs"]
+        held = [{"id": job["id"], "lease_token": job["lease_token"]} for job in leased]
+        post(cluster, "jobs/journal", {"journals": [{**run, "entries": entries} for run in held]})
+        post(cluster, "jobs/park", {"parks": [{**run, "waits": [{"key": "go", "signal": "go"}]} for run in held]})
+    cluster.put_queue(NEIGHBOUR)
+    observe(cluster, NEIGHBOUR, f"{runs} runs of {STEPS} steps are purged", lambda: sweep(cluster, "purge"))
+
+
+CASES = {"key": key, "hosts": hosts, "journals": journals}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=Path)
+    parser.add_argument("--jobs", type=int, default=10_000_000, help="or steps of runs")
+    parser.add_argument("--only", nargs="+", choices=CASES, default=list(CASES))
+    parser.add_argument("--port", type=int, default=17700)
+    args = parser.parse_args()
+    for name in args.only:
+        with ExitStack() as stack:
+            cluster = Cluster(args.programs.resolve(), args.port, 1, stack, {"BRAVO_CLUSTER__PARTITIONS": "1"})
+            CASES[name](cluster, args.jobs)
+
+
+if __name__ == "__main__":
+    main()
