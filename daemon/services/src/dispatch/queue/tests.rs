@@ -9,8 +9,10 @@ fn state(waiters: Vec<Waiter>, shelves: Vec<Shelf>) -> State {
 }
 
 fn line(waiters: Vec<Waiter>) -> (QueueDispatch, State) {
+    let queue = Name::parse("queue", "q").unwrap();
     let dispatch = QueueDispatch {
-        queue: Name::parse("queue", "q").unwrap(),
+        look: Lease::new(queue.clone(), queue.clone(), 0),
+        queue,
         profile: Arc::default(),
         shares: Arc::default(),
         slow_start: Duration::ZERO,
@@ -141,15 +143,7 @@ async fn a_pause_that_is_over_wakes_nobody_when_the_last_worker_has_left() {
     let past = Stock::Until(Instant::now() - Duration::from_millis(1));
     let mut shelves = vec![Shelf::default()];
     shelves[0].stock = past;
-    let state = state(Vec::new(), shelves);
-    let dispatch = QueueDispatch {
-        queue: Name::parse("queue", "q").unwrap(),
-        profile: Arc::default(),
-        shares: Arc::default(),
-        slow_start: Duration::ZERO,
-        sticky_wait_ms: 0,
-        state: Mutex::new(state),
-        wake: Notify::new(),
-    };
+    let (dispatch, _) = line(Vec::new());
+    dispatch.state.lock().shelves = shelves;
     assert!(dispatch.wake_at() > Instant::now());
 }
