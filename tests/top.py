@@ -178,6 +178,15 @@ class Top(unittest.TestCase):
         self.act("r retry", r"j\S+ is ready")
         self.has(path, state="ready")
 
+    def test_the_question_of_a_run_is_found_behind_a_thousand_older_ones(self) -> None:
+        for queue in ("essays", "polls"):
+            self.call("POST", "/jobs", {"queue": queue})
+        for queue, count in (("polls", 1_000), ("essays", 1)):
+            waits = [{"key": f"q{n}", "signal": f"q{n}", "question": {"title": f"More {queue}?"}} for n in range(count)]
+            self.call("POST", "/jobs/park", {"parks": [{**self.lease(queue), "waits": waits}]})
+        self.press("4", r"(?s)(it waits for the answer.*){2}")
+        self.press("Enter", "More essays")
+
     def test_a_pool_has_its_forecast_and_an_event_is_withdrawn(self) -> None:
         self.call("PUT", "/scaling/agents", {"min": 2, "max": 9})
         self.call("PUT", "/scaling/agents/history", {"arrivals": [5] * 600, "tick_ms": 1_000, "service_ms": 300})

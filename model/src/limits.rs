@@ -220,6 +220,8 @@ pub const RUN_WAITS_MAX: usize = 1_000;
 pub const RUN_SIGNALS_MAX: u32 = 1_000;
 /// Bytes of a question's data and schema.
 pub const QUESTION_BYTES_MAX: usize = 32 << 10;
+/// Bytes of the texts in a page of one run's questions. With all else it is no more than gRPC clients take by default.
+pub const QUESTION_PAGE_BYTES_MAX: usize = 3 << 20;
 /// Children of a cancelled run that one command cancels.
 pub const CHILDREN_CANCELLED_MAX: usize = 500;
 /// Events that a run tells those who watch it in one call.

@@ -48,7 +48,7 @@ LIMITS = {
     "journal of a run": ["JOURNAL_ENTRIES_MAX", "JOURNAL_BYTES_MAX", "JOURNAL_ENTRY_BYTES_MAX"],
     "waits of a run": ["RUN_WAITS_MAX"],
     "signals that a run": ["RUN_SIGNALS_MAX"],
-    "question": ["QUESTION_BYTES_MAX"],
+    "question": ["QUESTION_BYTES_MAX", "QUESTION_PAGE_BYTES_MAX"],
     "stream of a run": ["EMITTED_MAX", "EMITTED_BYTES_MAX", "STREAM_BYTES"],
 }
 

@@ -10,6 +10,7 @@ pub mod jobs;
 pub mod leases;
 pub mod pending;
 pub mod placement;
+pub mod questions;
 pub mod queues;
 pub mod reads;
 pub mod runs;

@@ -64,7 +64,9 @@ pub(crate) use objects::Objects;
 pub use page::PageQuery;
 pub use pending::{ListPendingQuery, PendingAnswer, PendingListAnswer};
 pub use placement::{PartitionShareBody, PlacementAnswer, PlacementBody, PlacementRuleBody};
-pub use questions::{LinkAnswer, LinkBody, ListQuestionsQuery, QuestionAnswer, QuestionListAnswer};
+pub use questions::{
+    LinkAnswer, LinkBody, ListQuestionsQuery, ListRunQuestionsQuery, QuestionAnswer, QuestionListAnswer,
+};
 pub use queues::{
     BackoffBody, FairnessBody, JitterBody, ListQueuesQuery, PurgeAnswer, QueueAnswer, QueueConfigBody, QueueListAnswer,
     QueueSwitchesAnswer, RateLimitBody, RedriveAnswer,

@@ -31,6 +31,18 @@ impl ListQuestionsQuery {
     }
 }
 
+/// The query of `GET /api/v1/jobs/{id}/questions`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields, default)]
+#[into_params(parameter_in = Query)]
+pub struct ListRunQuestionsQuery {
+    /// 1 to 1,000; 100 if absent.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u32>,
+    /// From the last page.
+    pub cursor: Option<String>,
+}
+
 /// A page of questions that nobody has answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct QuestionListAnswer {

@@ -79,6 +79,15 @@ impl Client {
         self.call(list, Repeat::Always, |link, request| async move { link.runs().list_questions(request).await }).await
     }
 
+    /// Reads a page of the open questions of one run. A node that lacks the call refuses it with `MethodNotAllowed`.
+    pub async fn run_questions(
+        &self,
+        list: proto::ListRunQuestionsRequest,
+    ) -> Result<proto::ListQuestionsResponse, Error> {
+        let send = |link: Link, request| async move { link.runs().list_run_questions(request).await };
+        self.call(list, Repeat::Always, send).await
+    }
+
     /// Puts a dead or cancelled run back, and has it do again what its journal has from this key on.
     pub async fn retry_run_from(&self, id: &str, key: &str) -> Result<proto::JobStateResponse, Error> {
         let request = proto::RetryFromRequest {

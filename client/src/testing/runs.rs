@@ -1,6 +1,6 @@
 //! The service of runs.
 
-use bravo_api::convert::{jobs, pending, runs};
+use bravo_api::convert::{jobs, pending, questions, runs};
 use bravo_api::problem::status_of;
 use bravo_api::proto;
 use bravo_api::proto::runs_server::Runs;
@@ -108,6 +108,16 @@ impl Runs for Node {
         let open = view::questions(&self.state.lock().rows, None, &[], QUESTIONS_MAX);
         let questions = open.iter().map(|open| runs::question(0, open)).collect();
         Ok(Response::new(proto::ListQuestionsResponse { questions, next_cursor: String::new() }))
+    }
+
+    async fn list_run_questions(
+        &self,
+        request: Request<proto::ListRunQuestionsRequest>,
+    ) -> Answered<proto::ListQuestionsResponse> {
+        let request = request.into_inner();
+        let id = jobs::job_id(&request.id).map_err(status_of)?;
+        let rows = &self.state.lock().rows;
+        questions::page(rows, id, view::now(rows), &request).map(Response::new).map_err(status_of)
     }
 
     async fn retry_from(&self, request: Request<proto::RetryFromRequest>) -> Answered<proto::JobStateResponse> {

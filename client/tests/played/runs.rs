@@ -71,6 +71,8 @@ async fn a_run_waits_for_people_and_other_runs_without_a_worker() {
     cluster.pass(DAY).await;
     let asked = cluster.client().questions(Default::default()).await.unwrap().questions;
     assert_eq!(asked[0].question.as_ref().unwrap().title, "Publish?");
+    let list = bravo_client::proto::ListRunQuestionsRequest { id: run.id().into(), ..Default::default() };
+    assert_eq!(cluster.client().run_questions(list).await.unwrap().questions, asked);
     let list = bravo_client::proto::ListPendingRequest { id: run.id().into(), ..Default::default() };
     let pending = cluster.client().pending(list).await.unwrap().pending;
     let waits: Vec<_> = pending.iter().map(|one| (one.waits_for.as_str(), one.signal.as_str())).collect();

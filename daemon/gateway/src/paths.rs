@@ -27,6 +27,7 @@ pub(crate) const JOB_CANCEL: &str = "/api/v1/jobs/{id}/cancel";
 pub(crate) const JOB_CHILDREN: &str = "/api/v1/jobs/{id}/children";
 pub(crate) const JOB_JOURNAL: &str = "/api/v1/jobs/{id}/journal";
 pub(crate) const JOB_PENDING: &str = "/api/v1/jobs/{id}/pending";
+pub(crate) const JOB_QUESTIONS: &str = "/api/v1/jobs/{id}/questions";
 pub(crate) const JOB_SIGNAL: &str = "/api/v1/jobs/{id}/signals/{name}";
 pub(crate) const JOB_ANSWER_LINK: &str = "/api/v1/jobs/{id}/signals/{name}/link";
 pub(crate) const JOB_STREAM_LINK: &str = "/api/v1/jobs/{id}/stream/link";

@@ -27,6 +27,7 @@ mod orphans;
 mod packed;
 mod pending;
 mod placement;
+mod questions;
 mod rates;
 mod reads;
 mod recover;

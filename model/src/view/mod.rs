@@ -4,7 +4,7 @@
 //!   one job      job, payload, result, why, mandate
 //!   one answer   kept, is_claimed
 //!   many jobs    list, search_jobs           (bounded)
-//!   runs         run, journal, waits, pending, questions, question, link_secret
+//!   runs         run, journal, waits, pending, questions, questions_of, question, link_secret
 //!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows,
 //!                search_workflows, workflow_metadata, gathered, approvals
 //!   queues       queue, queues, load, lanes, deliverable, deliverable_at, offer, held, lendable, loans, lent, urgency,
@@ -51,7 +51,7 @@ pub use queue::{
     Limits, Offer, QueueLoad, QueueView, definition, definitions, deliverable, deliverable_at, held, lendable, lent,
     load, loans, next_priority, offer, open_by_priority, queue, queues, ready_by_priority, urgency,
 };
-pub use run::{OpenQuestion, entry, has_child, journal, link_secret, question, questions, run, waits};
+pub use run::{OpenQuestion, entry, has_child, journal, link_secret, question, questions, questions_of, run, waits};
 pub use scaling::{scaling_events, scaling_memories, scaling_memory, scalings};
 pub use schedule::{TicksWanted, schedule, schedule_runs, schedules, ticks_outdated, ticks_wanted};
 pub use search::{Order, Paging, search_jobs, search_workflows};

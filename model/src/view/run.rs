@@ -1,10 +1,10 @@
 //! Runs: their journals, what they wait for, and what they ask.
 
 use crate::id::Name;
-use crate::row;
 use crate::run::{Child, Entry, LinkSecret, On, Question, Run, Wait};
 use crate::table::{self, H16, tag};
 use crate::txn::{Key, Read};
+use crate::{Time, row};
 
 use super::why::because;
 use super::{Why, job};
@@ -86,6 +86,13 @@ impl OpenQuestion {
     pub fn question(&self) -> Question {
         self.wait.question.clone().unwrap_or_default()
     }
+
+    /// The bytes of its texts, by which pages are cut.
+    pub fn bytes(&self) -> usize {
+        let Question { title, data, schema } = self.question();
+        let names = self.name().len() + self.project.as_str().len() + self.queue.as_str().len();
+        names + title.len() + data.len() + schema.len()
+    }
 }
 
 /// Questions of a project, or of all, the oldest first within each, after a place.
@@ -106,6 +113,16 @@ pub fn questions(rows: &impl Read, project: Option<&Name>, after: &[u8], limit: 
         found.len() < limit
     });
     found
+}
+
+/// The questions of one run that are open at a time, the oldest first. It reads no rows of other runs.
+pub fn questions_of(rows: &impl Read, seq: u64, now: Time) -> Vec<OpenQuestion> {
+    let Some(job) = job(rows, seq) else { return Vec::new() };
+    // The wait of a run that works outlives its time.
+    let is_open = |wait: &Wait| wait.question.is_some() && wait.until.is_none_or(|until| until > now);
+    let open =
+        |wait| OpenQuestion { place: Vec::new(), seq, project: job.project.clone(), queue: job.queue.clone(), wait };
+    waits(rows, seq).into_iter().filter(is_open).map(open).collect()
 }
 
 /// The open question of a run that a signal of this name answers: the oldest one, or that of the wait with a number.

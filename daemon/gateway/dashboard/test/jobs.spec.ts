@@ -175,6 +175,31 @@ test("questions are answered by a form from their schema, which keeps what is ty
     expect(await work.noted(second, "bill")).toBe(false);
 });
 
+test("a run's page has its question behind 1,000 older ones", async ({ dashboard, work }) => {
+    const older = await work.enqueue("pollsters");
+    await work.askMany(await work.lease("pollsters"), 1_000);
+    try {
+        const id = await work.enqueue("pollsters");
+        await work.park(await work.lease("pollsters"), "last", { title: "One more?" });
+        await dashboard.open(`jobs/${id}`);
+        await dashboard.button("Yes", dashboard.card("One more?")).click();
+        await expect.poll(() => work.noted(id, "last")).toBe(true);
+    } finally {
+        // Other tests look at the first page of the inbox.
+        await work.cancel(older);
+    }
+});
+
+test("a run's page has its question at a node that cannot list those of one run", async ({ dashboard, work }) => {
+    dashboard.expected.push(/status of 404.*\/questions/);
+    await dashboard.page.route(/\/jobs\/.*\/questions/, (route) => route.fulfill({ status: 404, json: {} }));
+    const id = await work.enqueue("surveyors");
+    await work.park(await work.lease("surveyors"), "older", { title: "Still there?" });
+    await dashboard.open(`jobs/${id}`);
+    await dashboard.button("Yes", dashboard.card("Still there?")).click();
+    await expect.poll(() => work.noted(id, "older")).toBe(true);
+});
+
 test("a question without a schema is answered with yes, or with any value", async ({ dashboard, work }) => {
     const ask = async (name: string, title: string) => {
         const id = await work.enqueue("tailors");

@@ -143,6 +143,7 @@ table! {
     "run.read_journal" LOOK own, [GET JOB_JOURNAL], "/bravo.v1.Runs/ReadJournal";
     "run.list_pending" LOOK own, [GET JOB_PENDING], "/bravo.v1.Runs/ListPending";
     "run.list_questions" LOOK own, [GET QUESTIONS], "/bravo.v1.Runs/ListQuestions";
+    "run.read_questions" LOOK own, [GET JOB_QUESTIONS], "/bravo.v1.Runs/ListRunQuestions";
     "run.emit" WORK own, [POST JOB_STREAM], "/bravo.v1.Streams/Emit";
     "run.follow" LOOK own, [GET JOB_STREAM], "/bravo.v1.Streams/Follow";
     "run.spawn_workflow" WORK own, [POST JOB_WORKFLOWS], "/bravo.v1.Runs/SpawnWorkflow";

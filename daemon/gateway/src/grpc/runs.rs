@@ -114,6 +114,14 @@ implement!(
             unary(&call, runs::questions(&self.app, &call, request.into_inner())).await
         }
 
+        async fn list_run_questions(
+            &self,
+            request: Request<proto::ListRunQuestionsRequest>,
+        ) -> Result<Response<proto::ListQuestionsResponse>, Status> {
+            let call = call_of(&request)?;
+            unary(&call, runs::questions_of(&self.app, &call, request.into_inner())).await
+        }
+
         async fn retry_from(
             &self,
             request: Request<proto::RetryFromRequest>,

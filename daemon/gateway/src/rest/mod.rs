@@ -84,6 +84,7 @@ pub(crate) fn router(app: Arc<App>, others: Router<Arc<App>>) -> Router {
         .route(paths::JOB_STREAM_LINK, post(links::to_stream))
         .route(paths::JOB_JOURNAL, get(runs::read))
         .route(paths::JOB_PENDING, get(runs::pending))
+        .route(paths::JOB_QUESTIONS, get(runs::questions_of))
         .route(paths::JOB_SIGNAL, post(runs::signal))
         .route(paths::JOB_STREAM, post(streams::emit).get(streams::follow))
         .route(paths::QUESTIONS, get(runs::questions))

@@ -6,8 +6,8 @@ use axum::extract::{Path, State};
 use bravo_api::convert::runs as convert;
 use bravo_api::json::{
     self, ChildWorkflowBody, ChildrenAnswer, ChildrenBody, JobStateAnswer, JournalAnswer, JournalBody, JournalQuery,
-    ListPendingQuery, ListQuestionsQuery, ParkBody, PendingListAnswer, QuestionListAnswer, RawJson, RunsAnswer,
-    WorkflowStatusAnswer,
+    ListPendingQuery, ListQuestionsQuery, ListRunQuestionsQuery, ParkBody, PendingListAnswer, QuestionListAnswer,
+    RawJson, RunsAnswer, WorkflowStatusAnswer,
 };
 use bravo_api::proto;
 use bravo_model::Command;
@@ -157,4 +157,23 @@ pub(super) async fn questions(
     Asked(query): Asked<ListQuestionsQuery>,
 ) -> Answered {
     problem::ok(&QuestionListAnswer::from(runs::questions(&app, &call, query.into_message()).await?))
+}
+
+/// List the open questions of one run, from the oldest on.
+#[utoipa::path(
+    get,
+    path = paths::JOB_QUESTIONS,
+    tag = "runs",
+    operation_id = "listRunQuestions",
+    params(("id" = String, Path, description = "The run."), ListRunQuestionsQuery),
+    responses((status = 200, description = "A page; empty if the job is no run.", body = QuestionListAnswer)),
+)]
+pub(super) async fn questions_of(
+    State(app): State<Arc<App>>,
+    call: Call,
+    Job(id): Job,
+    Asked(ListRunQuestionsQuery { limit, cursor }): Asked<ListRunQuestionsQuery>,
+) -> Answered {
+    let request = proto::ListRunQuestionsRequest { id: id.to_string(), limit, cursor: cursor.unwrap_or_default() };
+    problem::ok(&QuestionListAnswer::from(runs::questions_of(&app, &call, request).await?))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bravo_api::convert::reads::Freshness;
-use bravo_api::convert::{jobs as convert, pending, runs};
+use bravo_api::convert::{jobs as convert, pending, questions, runs};
 use bravo_api::large::named_signal;
 use bravo_api::template::refuses_answer;
 use bravo_api::{Rejection, proto};
@@ -214,6 +214,23 @@ pub(crate) async fn pending(
         return Err(no_job(id));
     }
     pending::page(rows, id, now, &request)
+}
+
+/// The open questions of one run. This node's replica answers, as for [`pending()`].
+pub(crate) async fn questions_of(
+    app: &Arc<App>,
+    call: &Call,
+    request: proto::ListRunQuestionsRequest,
+) -> Result<proto::ListQuestionsResponse, Refusal> {
+    let id = convert::job_id(&request.id)?;
+    let group = group(app, id)?;
+    let replica = own_replica(app, call, group, Freshness::Linearizable).await?;
+    let now = app.cluster.now(group);
+    let rows = &*replica.state.read();
+    if !view::job(rows, id.seq).is_some_and(|job| call.caller.sees(&job.project)) {
+        return Err(no_job(id));
+    }
+    questions::page(rows, id, now, &request)
 }
 
 /// Open questions, those of each project from the oldest on: of a project, or of all that the caller sees.

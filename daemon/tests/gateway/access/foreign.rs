@@ -49,6 +49,7 @@ async fn an_object_of_another_project_answers_exactly_like_an_absent_one() {
     for (method, rest, body) in [
         (Method::GET, "/journal", ""),
         (Method::GET, "/pending", ""),
+        (Method::GET, "/questions", ""),
         (Method::POST, "/signals/go", "1"),
         (Method::POST, "/retry", r#"{"from": "k"}"#),
         (Method::POST, "/children", r#"{"lease_token": 1, "jobs": [{"key": "k", "job": {"queue": "foreign"}}]}"#),

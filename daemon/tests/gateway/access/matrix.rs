@@ -32,7 +32,7 @@ fn needs(operation: &str) -> Needs {
     match operation {
         "enqueue" | "cancelJob" | "retryJob" | "signalRun" | "makeAnswerLink" => ENQUEUE,
         "writeJournals" | "park" | "spawn" | "spawnWorkflow" | "emit" => WORK,
-        "readJournal" | "listPending" | "listQuestions" | "followRun" | "makeStreamLink" => LOOK,
+        "readJournal" | "listPending" | "listQuestions" | "listRunQuestions" | "followRun" | "makeStreamLink" => LOOK,
         "startWorkflow" | "cancelWorkflow" | "pauseWorkflow" | "resumeWorkflow" | "retryWorkflow"
         | "signalWorkflow" | "deleteArtifact" => ENQUEUE,
         "ack" | "nack" | "extend" | "lease" | "addTasks" => WORK,
@@ -88,6 +88,7 @@ fn operation_of(method: &str) -> String {
         ("Runs", "ReadJournal") => "readJournal".into(),
         ("Runs", "ListPending") => "listPending".into(),
         ("Runs", "ListQuestions") => "listQuestions".into(),
+        ("Runs", "ListRunQuestions") => "listRunQuestions".into(),
         ("Runs", "RetryFrom") => "retryJob".into(),
         ("Runs", "SpawnWorkflow") => "spawnWorkflow".into(),
         ("Runs", "MakeAnswerLink") => "makeAnswerLink".into(),

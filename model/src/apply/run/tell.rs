@@ -147,6 +147,8 @@ mod tests {
         world.tell(seq, "other", "0");
         world.lease(1);
         world.tick(1_000);
+        let open = view::questions_of(&world.rows, seq, view::now(&world.rows));
+        assert_eq!(Vec::from_iter(open.iter().map(view::OpenQuestion::name)), ["long"]);
         assert_eq!(refusal(&world.tell(seq, "brief", "1")), Some(Code::Conflict));
         assert_eq!(world.tell(seq, "long", "2"), Reply::State(JobState::Leased));
         assert_eq!((said(&world, seq, "long"), view::run(&world.rows, seq).unwrap().signals), ("2".into(), 0));

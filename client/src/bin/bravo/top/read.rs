@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bravo_client::json::{
-    EntryAnswer, JobAnswer, JobListAnswer, QuestionListAnswer, ScalingEventListAnswer, ScalingListAnswer, WhyAnswer,
-    WorkflowAnswer,
+    EntryAnswer, JobAnswer, JobListAnswer, QuestionAnswer, QuestionListAnswer, ScalingEventListAnswer,
+    ScalingListAnswer, WhyAnswer, WorkflowAnswer,
 };
 use bravo_client::proto::{self, JobState};
 use bravo_client::{Client, Code, Error, Timestamp};
@@ -20,7 +20,7 @@ use crate::run::waiting::ASKED_AT_ONCE;
 
 /// Rows of a page of a list.
 const LIMIT: Option<u32> = Some(50);
-/// Questions of a project among which those of one run are sought.
+/// Questions of a project among which those of one run are sought, at a node that cannot list them by run.
 const QUESTIONS_SOUGHT: Option<u32> = Some(1_000);
 
 pub(super) struct Reader<'a> {
@@ -103,15 +103,23 @@ impl<'a> Reader<'a> {
         let journal = async { found(self.client.journal(id, after).await) };
         let (job, why, journal) = tokio::try_join!(self.client.job(id), self.why(id), journal)?;
         let (job, journal) = (JobAnswer::from(job), journal.unwrap_or_default());
-        let mut question = None;
-        if why.as_ref().is_some_and(|why| why.reason == "answer") {
-            let (project_id, cursor) = (job.project_id.clone(), String::new());
-            let list =
-                self.client.questions(proto::ListQuestionsRequest { project_id, limit: QUESTIONS_SOUGHT, cursor });
-            question = QuestionListAnswer::from(list.await?).questions.into_iter().find(|asked| asked.job_id == id);
-        }
+        let is_asking = why.as_ref().is_some_and(|why| why.reason == "answer");
+        let question = if is_asking { self.question(&job).await? } else { None };
         let entries = journal.entries.into_iter().map(EntryAnswer::from).collect();
         Ok(jobs::Whole { job, why, question, entries, next: journal.next })
+    }
+
+    /// The oldest open question of a run.
+    async fn question(&self, job: &JobAnswer) -> Result<Option<QuestionAnswer>, Error> {
+        let list = proto::ListRunQuestionsRequest { id: job.id.clone(), limit: Some(1), cursor: String::new() };
+        let page = match self.client.run_questions(list).await {
+            Err(error) if error.code() == Some(Code::MethodNotAllowed) => {
+                let (project_id, cursor) = (job.project_id.clone(), String::new());
+                self.client.questions(proto::ListQuestionsRequest { project_id, limit: QUESTIONS_SOUGHT, cursor }).await
+            }
+            other => other,
+        };
+        Ok(QuestionListAnswer::from(page?).questions.into_iter().find(|asked| asked.job_id == job.id))
     }
 }
 

@@ -80,6 +80,15 @@ export class Work {
         });
     }
 
+    async askMany(lease: Lease, count: number): Promise<void> {
+        const waits = Array.from({ length: count }, (_, n) => ({ key: `q${n}`, signal: `q${n}`, question: {} }));
+        await this.nodes.call("POST", "/jobs/park", { parks: [{ ...lease, waits }] });
+    }
+
+    async cancel(id: string): Promise<void> {
+        await this.nodes.call("POST", `/jobs/${id}/cancel`);
+    }
+
     /** What a run has in its journal under a key. */
     async noted(id: string, key: string): Promise<unknown> {
         const { entries } = await this.nodes.call<Api.JournalAnswer>("GET", `/jobs/${id}/journal`);

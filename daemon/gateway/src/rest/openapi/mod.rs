@@ -63,6 +63,7 @@ use utoipa::OpenApi;
         super::runs::read,
         super::runs::pending,
         super::runs::questions,
+        super::runs::questions_of,
         super::streams::emit,
         super::streams::follow,
         super::queues::list,

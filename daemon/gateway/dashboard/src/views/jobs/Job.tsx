@@ -1,7 +1,6 @@
 import { path } from "../../api/http";
-import type { JobAnswer, QuestionAnswer, QuestionListAnswer, WhyAnswer } from "../../api/schema";
-import { SELDOM_MS, useGet } from "../../state/load";
-import { search } from "../../state/route";
+import type { JobAnswer, WhyAnswer } from "../../api/schema";
+import { useGet } from "../../state/load";
 import { AwaitPage } from "../../ui/Await";
 import { Badge } from "../../ui/Badge";
 import { sentence } from "../../ui/format";
@@ -14,6 +13,7 @@ import { attributes } from "../search/parts";
 import { JobActions } from "./actions";
 import { Attempts } from "./Attempts";
 import { Journal } from "./Journal";
+import { useQuestions } from "./questions";
 import { Stream } from "./Stream";
 
 export function Job({ id }: { id: string }) {
@@ -67,14 +67,6 @@ function Why({ why }: { why?: WhyAnswer }) {
             )}
         </Notice>
     );
-}
-
-function useQuestions({ id, project_id, state }: JobAnswer): QuestionAnswer[] {
-    const address = ["blocked", "leased"].includes(state)
-        ? `/questions${search({ project_id, limit: 1000 })}`
-        : undefined;
-    const all = useGet<QuestionListAnswer>(address, state === "blocked" ? 0 : SELDOM_MS).data?.questions ?? [];
-    return all.filter(({ job_id }) => job_id === id);
 }
 
 function About({ job }: { job: JobAnswer }) {
