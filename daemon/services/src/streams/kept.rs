@@ -28,6 +28,10 @@ const CLOCKS_MS: Time = 1_000;
 const PER_MS: u64 = 1 << 12;
 /// Bytes of events that are handed on at a time.
 const PART_BYTES: usize = 256 << 10;
+/// A stream's run is looked up in each of so many sweeps after its last event. Most have ended and expired by then.
+const SWEEPS_AT_FIRST: u32 = 32;
+/// Later the pauses double, up to so many sweeps.
+const PAUSE_MAX: u32 = 256;
 
 /// A run, by its partition's group and its number there.
 pub(super) type StreamId = (GroupId, u64);
@@ -70,6 +74,8 @@ struct Stream {
     /// Nothing that the run told is lost with them.
     is_whole: bool,
     turn: u64,
+    /// Sweeps since it was told something.
+    silent: u32,
     /// The run's newest lease that is known here.
     token: u64,
     /// Steps that emitted something. Watchers still have their events when the ring has dropped them.
@@ -158,9 +164,15 @@ impl Kept {
         (items, grew)
     }
 
-    /// The runs that it has streams of.
-    pub(super) fn ids(&self) -> Vec<StreamId> {
-        self.inner.lock().streams.keys().copied().collect()
+    /// The runs to look up in this sweep. Those that are silent for long come ever more seldom: many may be parked for days.
+    pub(super) fn sweep(&self, is_led: impl Fn(GroupId) -> bool) -> Vec<StreamId> {
+        let inner = &mut *self.inner.lock();
+        let due = inner.streams.iter_mut().filter_map(|(id, stream)| {
+            stream.silent = stream.silent.wrapping_add(1);
+            let is_time = stream.silent.is_power_of_two() || stream.silent.is_multiple_of(PAUSE_MAX);
+            (is_time || stream.silent <= SWEEPS_AT_FIRST || !is_led(id.0)).then_some(*id)
+        });
+        due.collect()
     }
 
     /// Forgets the streams of runs of which nobody is to hear any more.
@@ -191,6 +203,7 @@ impl Inner {
         if let Some(stream) = self.streams.get_mut(&id) {
             self.order.remove(&std::mem::replace(&mut stream.turn, self.turn));
             self.order.insert(self.turn, id);
+            stream.silent = 0;
         }
     }
 
@@ -223,6 +236,7 @@ impl Stream {
             base,
             is_whole,
             turn,
+            silent: 0,
             token: 0,
             steps: BTreeSet::new(),
             steps_bytes: 0,
@@ -330,13 +344,13 @@ mod tests {
             let text = if call == 4 { "4" } else { &large };
             kept.add((1, seq), times, [call; 16], 7, vec![says("s", text)]);
         }
-        let mut ids = kept.ids();
+        let mut ids = kept.sweep(|_| false);
         ids.sort_unstable();
         assert_eq!(ids, [(1, 1), (1, 3), (1, 4)]);
         assert_eq!(all(&kept, (1, 2), NEW), ["missed"]);
         let later = Times { now: 21_000, began: Some(20_500), ..NEW };
         assert!(all(&kept, (1, 5), later).is_empty(), "nothing of a run that began since is lost");
-        kept.forget(&kept.ids());
+        kept.forget(&kept.sweep(|_| false));
         assert_eq!(kept.inner.lock().bytes, 0);
     }
 
@@ -347,6 +361,17 @@ mod tests {
         kept.add((1, 1), NEW, [1; 16], 7, vec![says("s", "1"), large]);
         kept.add((1, 1), NEW, [2; 16], 8, vec![says("s", "2")]);
         assert_eq!(all(&kept, (1, 1), NEW), ["missed", "s reset", "s 2"]);
+    }
+
+    #[test]
+    fn the_run_of_a_silent_stream_is_looked_up_ever_more_seldom() {
+        let kept = Kept::new(1 << 20);
+        let looks = |sweeps: u32| (1..=sweeps).filter(|_| !kept.sweep(|_| true).is_empty()).collect::<Vec<_>>();
+        kept.add((1, 1), NEW, [1; 16], 7, vec![says("s", "1")]);
+        assert_eq!(looks(1_000), Vec::from_iter((1..=32).chain([64, 128, 256, 512, 768])));
+        kept.add((1, 1), NEW, [2; 16], 7, vec![says("s", "2")]);
+        assert_eq!(looks(40), Vec::from_iter(1..=32));
+        assert_eq!(kept.sweep(|_| false), [(1, 1)], "another node leads");
     }
 
     #[test]

@@ -15,7 +15,7 @@ mod ring;
 #[cfg(test)]
 mod testing;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -203,7 +203,9 @@ impl Streams {
                 let job = view::job(&*here.replica.state.read(), *seq);
                 job.is_none_or(|job| expired_at(&job, now).is_some())
             };
-            for ids in self.kept.ids().chunks(1_000) {
+            let groups = self.cluster.job_groups().map(|here| here.replica.group);
+            let led: HashSet<_> = groups.filter(|group| self.cluster.led_group(*group).is_ok()).collect();
+            for ids in self.kept.sweep(|group| led.contains(&group)).chunks(1_000) {
                 self.kept.forget(&ids.iter().copied().filter(is_done).collect::<Vec<_>>());
                 tokio::task::yield_now().await;
             }
