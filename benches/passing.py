@@ -4,12 +4,14 @@ python3 benches/passing.py FOLDER_OF_PROGRAMS [--only CASE...] [--jobs N] [--por
 """
 
 import argparse
+import json
 import time
 from contextlib import ExitStack
 from pathlib import Path
+from urllib.error import HTTPError
 
 from at_once import observe, sweep
-from calls import fill
+from calls import fill, idle_ms
 from cluster import QUEUE, Cluster
 from kinds import KINDS, PROJECTS, Json, Kind, post
 
@@ -17,6 +19,9 @@ NEIGHBOUR = "neighbour"
 PATIENCE_S = 120
 STEPS = 200
 RUNS_AT_A_TIME = 20
+FOR_HOSTS = Kind(lambda number: {"requirements": {"host": f"h{number % PROJECTS}"}})
+WORK_S = 0.02
+ASKS = 200
 
 
 def until_leased(cluster: Cluster, fields: Json, labels: dict[str, str]) -> str:
@@ -36,10 +41,36 @@ def key(cluster: Cluster, jobs: int) -> None:
 
 
 def hosts(cluster: Cluster, jobs: int) -> None:
-    fill(cluster, Kind(lambda number: {"requirements": {"host": f"h{number % PROJECTS}"}}), range(jobs))
+    fill(cluster, FOR_HOSTS, range(jobs))
     for host in ("a", "b", "c"):
         waited = until_leased(cluster, {"requirements": {"host": host}}, {"host": host, "zone": "z"})
         print(f"beside {jobs} jobs for {PROJECTS} other hosts: {waited}", flush=True)
+
+
+def deadlines(cluster: Cluster, jobs: int) -> None:
+    """One worker without labels gets one job after the other, beside a backlog that it cannot do."""
+
+    def is_done(fields: Json) -> bool:
+        try:
+            post(cluster, "jobs", {"jobs": [{"queue": QUEUE, **fields}]})
+        except HTTPError as refusal:
+            if json.load(refusal)["code"] != "shed":
+                raise
+            return False
+        (job,) = post(cluster, f"queues/{QUEUE}/lease", {"worker_id": "w", "max": 1, "wait_ms": 30_000})["jobs"]
+        time.sleep(WORK_S)
+        post(cluster, "jobs/ack", {"acks": [{"id": job["id"], "lease_token": job["lease_token"]}]})
+        return True
+
+    fill(cluster, FOR_HOSTS, range(jobs))
+    idle = idle_ms(cluster)
+    began, cpu = time.monotonic(), cluster.cpu_seconds()
+    for _ in range(5 * ASKS):
+        is_done({})
+    busy = (cluster.cpu_seconds() - cpu) / (time.monotonic() - began) * 1e3
+    done = sum(is_done({"ttl_ms": 30_000}) for _ in range(ASKS))
+    print(f"beside {jobs} jobs for {PROJECTS} other hosts: {done} of {ASKS} with a deadline in 30 s are let in")
+    print(f"  CPU time in a second: {idle:.0f} ms idle, {busy:.0f} ms with that worker", flush=True)
 
 
 def journals(cluster: Cluster, jobs: int) -> None:
@@ -55,7 +86,7 @@ def journals(cluster: Cluster, jobs: int) -> None:
     observe(cluster, NEIGHBOUR, f"{runs} runs of {STEPS} steps are purged", lambda: sweep(cluster, "purge"))
 
 
-CASES = {"key": key, "hosts": hosts, "journals": journals}
+CASES = {"key": key, "hosts": hosts, "deadlines": deadlines, "journals": journals}
 
 
 def main() -> None:

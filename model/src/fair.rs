@@ -14,6 +14,8 @@
 //! Lane 0 lives in the queue's stats. It is that of the project that came first and neither asks for a key nor
 //! requires anything: a queue of one project has no other, and no row in NEXT until a second lane is there.
 
+use std::collections::BTreeMap;
+
 use crate::Time;
 use crate::id::Name;
 use crate::job::Job;
@@ -53,6 +55,14 @@ impl Shape {
 /// The lane of a project's jobs that have no fairness key and require nothing, where it is not lane 0.
 pub(crate) fn plain_lane(project: &str) -> u64 {
     table::half(&[project, "", ""])
+}
+
+/// The number of such jobs' lane in every partition, unless it is lane 0 there or another lane has that hash.
+pub fn lane_number(project: &str, key: Option<&str>, requirements: &BTreeMap<String, String>) -> u64 {
+    // No name is empty or has a zero byte, so that no two lanes are written alike.
+    let mut parts = vec![project, key.map_or("", |_| "key"), key.unwrap_or("")];
+    parts.extend(requirements.iter().flat_map(|(label, value)| [label.as_str(), value.as_str()]));
+    table::half(&parts)
 }
 
 /// A set of requirements as it stands in keys.
@@ -117,10 +127,7 @@ impl State<'_> {
                 return Ok(0);
             }
         }
-        // No name is empty or has a zero byte, so that no two lanes are written alike.
-        let mut parts = vec![project, key.map_or("", |_| "key"), key.unwrap_or("")];
-        parts.extend(job.requirements.iter().flat_map(|(label, value)| [label.as_str(), value.as_str()]));
-        let mut id = table::half(&parts);
+        let mut id = lane_number(project, key, &job.requirements);
         while let Some(lane) = self.lane(queue, id) {
             if lane.project == project && lane.key.as_deref() == key && lane.requirements == job.requirements {
                 return Ok(id);

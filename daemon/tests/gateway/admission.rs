@@ -170,3 +170,22 @@ async fn a_node_that_is_over_a_limit_refuses_jobs_and_goes_on_with_what_it_accep
     let done = || call_at(node, Method::GET, &path, &[], "");
     until("the workflow's end", done, |answer| answer.ok()["status"] == "succeeded").await;
 }
+
+#[tokio::test]
+async fn among_a_thousand_lanes_a_job_is_not_refused_for_those_that_no_worker_can_do() {
+    let (node, _) = own_node(|_| {}).await;
+    for _ in 0..10 {
+        let job = |host: usize| json!({"queue": "hosts", "requirements": {"host": host.to_string()}});
+        enqueue(node, json!({"jobs": (0..1_000).map(job).collect::<Vec<_>>()})).await.ok();
+    }
+    fill(node, "hosts", 30).await;
+    work(node, "hosts", 30).await;
+    // Ten thousand jobs of 20 ms would take minutes.
+    let ask = async || {
+        let answer = enqueue(node, json!({"queue": "hosts", "ttl_ms": 30_000})).await;
+        work(node, "hosts", 1).await;
+        answer
+    };
+    let is_soon = |answer: &Answer| answer.json()["jobs"][0]["eta_ms"]["p50"].as_u64().is_some_and(|ms| ms < 10_000);
+    until("a short estimate", ask, is_soon).await;
+}

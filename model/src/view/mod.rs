@@ -7,8 +7,8 @@
 //!   runs         run, journal, waits, pending, questions, questions_of, question, link_secret
 //!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows,
 //!                search_workflows, workflow_metadata, gathered, approvals
-//!   queues       queue, queues, load, lanes, deliverable, deliverable_at, offer, held, lendable, loans, lent, urgency,
-//!                leasable, next_priority, ready_by_priority
+//!   queues       queue, queues, load, lanes, lanes_at, lanes_from, deliverable, deliverable_at, offer, held, lendable, loans,
+//!                lent, urgency, leasable, next_priority, ready_by_priority
 //!   artifacts    artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves, put_away,
 //!                shard_refs, stays
 //!   the clock    now, next_due
@@ -43,7 +43,7 @@ pub use artifact::{
     put_away, shard_refs, stays,
 };
 pub use known::{Coming, Known, known};
-pub use lanes::{LaneLoad, QueueLanes, lanes};
+pub use lanes::{LaneLoad, QueueLanes, lane_number, lanes, lanes_at, lanes_from};
 pub use leasable::{Leasable, Minimum, leasable};
 pub use list::{Page, list};
 pub use pending::{Pending, pending};

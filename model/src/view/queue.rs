@@ -57,6 +57,8 @@ impl QueueView {
 pub struct QueueLoad {
     /// Jobs in the ready order, by priority.
     pub open: [u64; PRIORITIES],
+    /// Lanes, with jobs or without.
+    pub lanes: u64,
     /// Jobs that workers hold.
     pub leased: u64,
     /// Nothing is delivered.
@@ -85,6 +87,7 @@ pub fn load(rows: &impl Read, name: &Name) -> Option<QueueLoad> {
     let rate = def.config.rate_limit.as_ref().map(|rate| (rate.per_second, bucket::tokens(&stats, rate, now)));
     Some(QueueLoad {
         open: stats.open,
+        lanes: stats.lanes.saturating_add(1),
         leased: stats.count(JobState::Leased),
         paused: def.paused || super::is_paused(rows),
         rate,

@@ -18,10 +18,11 @@ use super::PRIORITIES;
 use super::calibrate::Interval;
 use super::estimate::{Coming, Guess};
 use super::ladder::{self, Gate, RUNGS, rung};
-use super::lanes::{Lanes, Served};
+use super::lanes::Lanes;
 use super::overload::Limit;
 use super::queue::{Ask, Control, Counts, Standing, Verdict};
 use super::sample::{Sample, Samples};
+use super::served::Served;
 use super::watch;
 use crate::dispatch::Dispatch;
 use crate::scaling::Scaling;
@@ -51,7 +52,7 @@ pub(crate) struct Queue {
     /// Workers on their way, and when that was said.
     pub(crate) coming: Vec<(Coming, Instant)>,
     /// What its live workers may have.
-    pub(crate) served: Served,
+    pub(super) served: Arc<Served>,
     /// Whose jobs wait, where that can be told.
     pub(crate) lanes: Option<Lanes>,
     /// Jobs that no live worker may have, at the last look.
@@ -300,7 +301,7 @@ impl Admission {
             state.used = Some(place.now);
             let job = place.job;
             // Jobs that no live worker may have wait for another one, and keep nobody waiting.
-            let is_met = state.served.may_have(job.project.as_str(), job.requirements.iter());
+            let is_met = state.served.may_have(job.project.as_str(), &job.requirements);
             let Some(scale) = state.standing.as_ref().filter(|_| is_met).map(|standing| standing.scale) else {
                 admitted.etas.push(None);
                 continue;

@@ -8,55 +8,22 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bravo_model::command::NewJob;
-use bravo_model::view::{LaneLoad, QueueLanes};
+use bravo_model::view::{LaneLoad, QueueLanes, lane_number};
 
 use super::PRIORITIES;
-use crate::dispatch::Profile;
+use super::rest::Rest;
+use super::served::Served;
+use super::turns::{Turns, Waiting};
 
-/// Lanes of a queue, over all partitions, that are told apart; where there are more, none is.
+/// Lanes of a queue, over all partitions, that are read at each look; more take a [`super::survey`].
 pub(crate) const LANES_MAX: usize = 512;
-/// What live workers of one queue can be that is told apart; where there is more, anything is taken to be done.
-const PROFILES_MAX: usize = 64;
-
-/// Which jobs the live workers of a queue may have.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Served {
-    profiles: Vec<Profile>,
-    is_more: bool,
-}
-
-impl Served {
-    /// A worker serves the queue.
-    pub(crate) fn add(&mut self, profile: Profile) {
-        if self.profiles.contains(&profile) {
-            return;
-        }
-        self.is_more |= self.profiles.len() >= PROFILES_MAX;
-        if !self.is_more {
-            self.profiles.push(profile);
-        }
-    }
-
-    /// Whether any worker may have jobs of a project that require this. Where there is no worker at all nothing is
-    /// known of those to come.
-    pub(crate) fn may_have<'a>(
-        &self,
-        project: &str,
-        requirements: impl Iterator<Item = (&'a String, &'a String)> + Clone,
-    ) -> bool {
-        let fits = |profile: &Profile| {
-            profile.project.as_ref().is_none_or(|own| own.as_str() == project)
-                && requirements.clone().all(|(label, value)| profile.labels.get(label) == Some(value))
-        };
-        self.is_more || self.profiles.is_empty() || self.profiles.iter().any(fits)
-    }
-}
-
 /// Lanes that may have changed since their turns were summed; beyond it, these are summed anew.
 const CHANGED_MAX: usize = 32;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Lane {
+    /// Its number in the state. Of a lane that came since the look, it is known only where there is a rest.
+    number: u64,
     weight: f64,
     open: [f64; PRIORITIES],
     /// Let in by this node since the look.
@@ -71,77 +38,36 @@ pub(crate) struct Lanes {
     /// What they add up to.
     all: Lane,
     /// What is before a job on account of turns, by its priority, as far as jobs asked since the look.
-    turns: [Option<Turns>; PRIORITIES],
+    turns: [Option<Summed>; PRIORITIES],
+    /// Jobs of lanes that no live worker serves.
+    unmet: f64,
+    /// The lanes that were not read, where they are too many.
+    rest: Option<Rest>,
 }
 
-/// For how many jobs the lanes are served until each had so many turns: sums over the lanes, those with the fewest turns
-/// to take first, so that nobody walks all lanes for each job.
-#[derive(Clone, Debug, Default)]
-struct Turns {
+/// The turns of the lanes at one priority, and what has changed since they were summed.
+#[derive(Clone, Debug)]
+struct Summed {
     scale: f64,
-    sums: Vec<Sum>,
+    turns: Turns,
     /// Lanes that changed since, and as they are in the sums.
     changed: Vec<(u64, Waiting)>,
 }
 
-/// Up to a lane; the first is before them all.
-#[derive(Clone, Copy, Debug)]
-struct Sum {
-    /// Turns that the lane takes until its jobs are done.
-    turns: f64,
-    /// Jobs of it and those before it.
-    jobs: f64,
-    /// The weights of those behind it.
-    weight_behind: f64,
-}
-
-/// What waits in a lane with one priority, and its weight.
-#[derive(Clone, Copy, Debug)]
-struct Waiting {
-    jobs: f64,
-    weight: f64,
-}
-
-impl Waiting {
-    /// Jobs that are served in so many turns.
-    fn served(self, turns: f64) -> f64 {
-        self.jobs.min(turns * self.weight)
-    }
-}
-
-impl Turns {
-    fn of(lanes: impl Iterator<Item = Waiting>, scale: f64) -> Self {
-        let mut lanes: Vec<Waiting> = lanes.filter(|lane| lane.jobs > 0.0).collect();
-        lanes.sort_unstable_by(|a, b| (a.jobs / a.weight).total_cmp(&(b.jobs / b.weight)));
-        let none = Sum { turns: 0.0, jobs: 0.0, weight_behind: lanes.iter().map(|lane| lane.weight).sum() };
-        let sums = lanes.iter().scan(none, |sum, lane| {
-            *sum = Sum {
-                turns: lane.jobs / lane.weight,
-                jobs: sum.jobs + lane.jobs,
-                weight_behind: sum.weight_behind - lane.weight,
-            };
-            Some(*sum)
-        });
-        Self { scale, sums: std::iter::once(none).chain(sums).collect(), changed: Vec::new() }
-    }
-
-    /// Jobs of all lanes that were served in so many turns when they were summed.
-    fn served(&self, turns: f64) -> f64 {
-        let done = self.sums.partition_point(|sum| sum.turns <= turns);
-        self.sums.get(done.saturating_sub(1)).map_or(0.0, |sum| sum.jobs + turns * sum.weight_behind)
-    }
-}
-
 impl Lanes {
     /// The lanes at a look, summed over partitions; none if they are too many.
-    pub(crate) fn of(partitions: Vec<QueueLanes>) -> Option<Self> {
+    pub(crate) fn of(partitions: Vec<QueueLanes>, served: &Served) -> Option<Self> {
         let mut this = Self::default();
         for QueueLanes { lanes, weights, .. } in partitions {
             this.weights.extend(weights.into_iter().map(|(key, weight)| (key, f64::from(weight))));
-            for LaneLoad { project, key, requirements, open } in lanes {
+            for LaneLoad { number, project, key, requirements, open } in lanes {
+                if !served.may_have(&project, &requirements) {
+                    this.unmet += open.iter().sum::<u64>() as f64;
+                    continue;
+                }
                 let id = id(&project, key.as_deref(), &requirements);
                 let weight = this.weight(&project, key.as_deref());
-                let lane = this.lanes.entry(id).or_insert_with(|| Lane::new(weight));
+                let lane = this.lanes.entry(id).or_insert_with(|| Lane::new(number, weight));
                 for ((sum, all), open) in lane.open.iter_mut().zip(&mut this.all.open).zip(open) {
                     *sum += open as f64;
                     *all += open as f64;
@@ -151,19 +77,66 @@ impl Lanes {
         (this.lanes.len() <= LANES_MAX).then_some(this)
     }
 
+    /// These lanes are only some, beside a rest.
+    pub(super) fn beside(self, rest: Rest) -> Self {
+        Self { rest: Some(rest), ..self }
+    }
+
+    /// Jobs that live workers may have, by priority.
+    pub(super) fn open(&self) -> [f64; PRIORITIES] {
+        std::array::from_fn(|priority| self.waits(priority, 0.0))
+    }
+
+    /// Jobs that none may have.
+    pub(super) fn unmet(&self) -> f64 {
+        self.unmet + self.rest.as_ref().map_or(0.0, Rest::unmet)
+    }
+
+    /// Beside a rest, the numbers of the lanes that jobs were let into since the look, those with the most first.
+    pub(super) fn busiest(&self) -> Vec<u64> {
+        let lanes = self.lanes.values().filter(|_| self.rest.is_some());
+        let mut busy: Vec<(f64, u64)> = lanes.map(|lane| (lane.since.iter().sum(), lane.number)).collect();
+        busy.sort_unstable_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
+        busy.into_iter().filter(|(jobs, _)| *jobs > 0.0).map(|(_, number)| number).collect()
+    }
+
+    fn waits(&self, priority: usize, scale: f64) -> f64 {
+        self.all.waits(priority, scale) + self.rest.as_ref().map_or(0.0, |rest| rest.waits(priority, scale))
+    }
+
+    /// The id of the lane that a job would wait in, and what there is of it or would be.
+    fn lane_of(&self, job: &NewJob) -> (u64, Lane) {
+        let project = job.project.as_str();
+        let lane_with = |key: Option<&str>| {
+            let id = id(project, key, &job.requirements);
+            let new = || {
+                let number = self.rest.as_ref().map_or(0, |_| lane_number(project, key, &job.requirements));
+                Lane::new(number, self.weight(project, key))
+            };
+            (id, self.lanes.get(&id).copied().unwrap_or_else(new))
+        };
+        let (id, lane) = lane_with(job.fairness_key.as_deref());
+        let has_no_room = |rest: &Rest| !self.lanes.contains_key(&id) && rest.has_no_room_for(lane.number);
+        if job.fairness_key.is_some() && self.rest.as_ref().is_some_and(has_no_room) {
+            lane_with(None)
+        } else {
+            (id, lane)
+        }
+    }
+
     fn weight(&self, project: &str, key: Option<&str>) -> f64 {
         self.weights.get(key.unwrap_or(project)).copied().unwrap_or(1.0)
     }
 
     /// A job was let in. What is taken back of that is forgotten with the next look.
     pub(crate) fn add(&mut self, job: &NewJob, priority: usize) {
-        let id = id_of(job);
+        let (id, lane) = self.lane_of(job);
         if !self.lanes.contains_key(&id) {
             if self.lanes.len() >= LANES_MAX {
+                self.rest.iter_mut().for_each(|rest| rest.add(priority));
                 return;
             }
-            let weight = self.weight(job.project.as_str(), job.fairness_key.as_deref());
-            self.lanes.insert(id, Lane::new(weight));
+            self.lanes.insert(id, lane);
         }
         self.note(id, priority);
         for lane in self.lanes.get_mut(&id).into_iter().chain([&mut self.all]) {
@@ -187,10 +160,12 @@ impl Lanes {
     fn others(&mut self, own: u64, priority: usize, scale: f64, turns: f64) -> f64 {
         let Some(slot) = self.turns.get_mut(priority) else { return 0.0 };
         let known = slot.take().filter(|known| known.scale == scale);
-        let known =
-            known.unwrap_or_else(|| Turns::of(self.lanes.values().map(|lane| lane.waiting(priority, scale)), scale));
+        let known = known.unwrap_or_else(|| {
+            let turns = Turns::of(self.lanes.values().map(|lane| lane.waiting(priority, scale)));
+            Summed { scale, turns, changed: Vec::new() }
+        });
         let now = |id: &u64| self.lanes.get(id).map_or(0.0, |lane| lane.waiting(priority, scale).served(turns));
-        let mut served = known.served(turns);
+        let mut served = known.turns.served(turns);
         for (id, was) in &known.changed {
             served += if *id == own { 0.0 } else { now(id) } - was.served(turns);
         }
@@ -204,24 +179,25 @@ impl Lanes {
     /// The part of what waits with a job's priority or above that is before it; `scale` jobs of all nodes for each that
     /// this one let in.
     pub(crate) fn share(&mut self, job: &NewJob, priority: usize, scale: f64) -> f64 {
-        let own = id_of(job);
-        let (mine, weight) = match self.lanes.get(&own) {
-            // The usual queue has one lane.
-            Some(_) if self.lanes.len() == 1 => return 1.0,
-            Some(lane) => (lane.waits(priority, scale), lane.weight),
-            None => (0.0, self.weight(job.project.as_str(), job.fairness_key.as_deref())),
-        };
-        let turn = (mine + 1.0) / weight.max(1.0);
-        let turns = self.others(own, priority, scale, turn);
-        let urgent: f64 = (priority + 1..PRIORITIES).map(|priority| self.all.waits(priority, scale)).sum();
-        let all = urgent + self.all.waits(priority, scale);
+        let (own, lane) = self.lane_of(job);
+        // The usual queue has one lane.
+        if self.rest.is_none() && self.lanes.len() == 1 && self.lanes.contains_key(&own) {
+            return 1.0;
+        }
+        let mine = lane.waits(priority, scale);
+        let in_rest = self.rest.as_ref().map_or(0.0, |rest| rest.jobs(lane.number, priority));
+        let turn = (mine + in_rest + 1.0) / lane.weight.max(1.0);
+        let turns = self.others(own, priority, scale, turn)
+            + self.rest.as_ref().map_or(0.0, |rest| rest.served(priority, scale, turn));
+        let urgent: f64 = (priority + 1..PRIORITIES).map(|priority| self.waits(priority, scale)).sum();
+        let all = urgent + self.waits(priority, scale);
         if all > 0.0 { ((urgent + mine + turns) / all).min(1.0) } else { 1.0 }
     }
 }
 
 impl Lane {
-    fn new(weight: f64) -> Self {
-        Self { weight, ..Self::default() }
+    fn new(number: u64, weight: f64) -> Self {
+        Self { number, weight, ..Self::default() }
     }
 
     fn waiting(&self, priority: usize, scale: f64) -> Waiting {
@@ -231,10 +207,6 @@ impl Lane {
     fn waits(&self, priority: usize, scale: f64) -> f64 {
         self.open.get(priority).zip(self.since.get(priority)).map_or(0.0, |(open, since)| open + since * scale)
     }
-}
-
-fn id_of(job: &NewJob) -> u64 {
-    id(job.project.as_str(), job.fairness_key.as_deref(), &job.requirements)
 }
 
 /// What tells a lane apart at this node; two that were alike would count as one.
@@ -255,15 +227,19 @@ mod tests {
         NewJob::new(name("q"), name(project), Payload { json: true, bytes: "1".into() })
     }
 
+    fn id_of(job: &NewJob) -> u64 {
+        id(job.project.as_str(), job.fairness_key.as_deref(), &job.requirements)
+    }
+
     fn lane(project: &str, priority: usize, jobs: u64) -> LaneLoad {
         let mut open = [0; PRIORITIES];
         open[priority] = jobs;
-        LaneLoad { project: project.into(), key: None, requirements: BTreeMap::new(), open }
+        LaneLoad { number: 0, project: project.into(), key: None, requirements: BTreeMap::new(), open }
     }
 
     fn lanes(lanes: Vec<LaneLoad>, weights: &[(&str, u32)]) -> Lanes {
         let weights = weights.iter().map(|(key, weight)| ((*key).to_owned(), *weight)).collect();
-        Lanes::of(vec![QueueLanes { lanes, weights, looks: 0 }]).unwrap()
+        Lanes::of(vec![QueueLanes { lanes, weights, ..QueueLanes::default() }], &Served::default()).unwrap()
     }
 
     #[test]
@@ -313,22 +289,8 @@ mod tests {
     #[test]
     fn too_many_lanes_are_not_told_apart() {
         let many = |count: usize| (0..count).map(|n| lane(&format!("p-{n}"), 4, 1)).collect();
-        let of = |count| Lanes::of(vec![QueueLanes { lanes: many(count), ..QueueLanes::default() }]);
+        let of =
+            |count| Lanes::of(vec![QueueLanes { lanes: many(count), ..QueueLanes::default() }], &Served::default());
         assert!(of(LANES_MAX).is_some() && of(LANES_MAX + 1).is_none());
-    }
-
-    #[test]
-    fn what_no_live_worker_may_have_is_known_and_nothing_is_where_there_is_none() {
-        let gpu = BTreeMap::from([("gpu".to_owned(), "yes".to_owned())]);
-        let mut served = Served::default();
-        assert!(served.may_have("p", gpu.iter()), "some may come");
-        served.add(Profile::default());
-        assert!(!served.may_have("p", gpu.iter()) && served.may_have("p", BTreeMap::new().iter()));
-        served.add(Profile { project: Some(job("q").project), labels: gpu.clone() });
-        assert!(!served.may_have("p", gpu.iter()) && served.may_have("q", gpu.iter()));
-        for n in 0..PROFILES_MAX {
-            served.add(Profile { project: None, labels: BTreeMap::from([("host".to_owned(), n.to_string())]) });
-        }
-        assert!(served.may_have("p", gpu.iter()), "who knows");
     }
 }

@@ -15,6 +15,7 @@
 //! which are the work of something accepted, do not come by here.
 
 pub(crate) mod calibrate;
+mod census;
 pub(crate) mod coming;
 mod door;
 pub mod estimate;
@@ -24,11 +25,15 @@ pub(crate) mod memory;
 pub(crate) mod offered;
 pub(crate) mod overload;
 pub mod queue;
+mod rest;
 pub(crate) mod sample;
+mod served;
 #[cfg(test)]
 mod simulated;
+mod survey;
 #[cfg(test)]
 mod testing;
+mod turns;
 pub(crate) mod watch;
 
 pub use door::Admission;

@@ -18,17 +18,19 @@ use bravo_common::telemetry::events::EtaChecked;
 use bravo_common::telemetry::samples::AdmissionSample;
 use bravo_model::row::Flow;
 use bravo_model::scaling::Mode;
-use bravo_model::view::{LaneLoad, QueueLanes, QueueLoad};
+use bravo_model::view::{QueueLanes, QueueLoad};
 use bravo_model::{Name, view};
 use parking_lot::Mutex;
 
 use super::coming::{Growing, OnTheWay};
 use super::door::{Admission, Queue};
 use super::estimate::Coming;
-use super::lanes::{LANES_MAX, Lanes, Served};
+use super::lanes::Lanes;
 use super::overload::{Limit, Overload, Signals};
 use super::queue::Look;
 use super::sample::Fate;
+use super::served::Served;
+use super::survey::{Partition, Surveys};
 use super::{PRIORITIES, memory, offered};
 use crate::dispatch::{Dispatch, Profile, overview};
 use crate::last_reported::LastReported;
@@ -40,8 +42,6 @@ const SELDOM: Duration = Duration::from_secs(1);
 const SELDOM_IDLE: Duration = Duration::from_secs(10);
 /// Longest wait for how pools stand.
 const POOLS_PATIENCE: Duration = Duration::from_millis(250);
-/// Lanes that are read in one tick, of all queues: some milliseconds. Those of further queues are not told apart.
-const LANE_LOOKS: usize = 4_096;
 
 /// Looks at queues, workers and this node once a tick.
 pub(super) async fn run(dispatch: Arc<Dispatch>, scaling: Arc<Scaling>, admission: Arc<Admission>) {
@@ -73,7 +73,8 @@ struct Watch {
     admission: Arc<Admission>,
     overload: Overload,
     slots: HashMap<Name, f64>,
-    served: HashMap<Name, Served>,
+    served: HashMap<Name, Arc<Served>>,
+    surveys: Surveys,
     offered: LastReported<OfferedRates>,
     memory_used: f64,
     memory_bound: Option<f64>,
@@ -93,6 +94,7 @@ impl Watch {
             overload,
             slots,
             served,
+            surveys: Surveys::default(),
             offered: LastReported::default(),
             memory_used: 0.0,
             memory_bound,
@@ -113,16 +115,17 @@ impl Watch {
         self.admission.rest();
         self.memory_used = ProcessSample::resident().unwrap_or(0.0);
         self.slots.clear();
-        self.served.clear();
+        let mut served: HashMap<Name, Served> = HashMap::new();
         let now = Instant::now();
         for WorkerSeen { queues, capacity, labels, project, .. } in workers.filter(|worker| !worker.leaves) {
-            let profile = Profile { project, labels };
+            let profile = Arc::new(Profile { project, labels });
             for queue in queues {
                 self.admission.serve(&queue, now);
-                self.served.entry(queue.clone()).or_default().add(profile.clone());
+                served.entry(queue.clone()).or_default().add(&profile);
                 *self.slots.entry(queue).or_default() += f64::from(capacity);
             }
         }
+        self.served = served.into_iter().map(|(queue, served)| (queue, Arc::new(served))).collect();
     }
 
     /// Takes over how many jobs ask at each node.
@@ -159,10 +162,11 @@ impl Watch {
         if let Some(time) = time.filter(|time| *time > 0) {
             self.admission.is_now(time, Instant::now());
         }
-        let (mut shut, mut looks) = (0.0_f64, LANE_LOOKS);
+        let mut shut = 0.0_f64;
+        self.surveys.tick();
         let mut offered = OfferedRates::new();
         for (name, queue) in self.admission.watched(Instant::now()) {
-            shut = shut.max(self.look(&name, &queue, &mut looks));
+            shut = shut.max(self.look(&name, &queue));
             let per_ms = queue.lock().control.offered_per_ms();
             offered.push((name, per_ms));
         }
@@ -179,26 +183,25 @@ impl Watch {
         self.cluster.job_groups()
     }
 
-    /// The lanes of a queue, all partitions', as long as so many may still be looked at.
-    fn lanes(&self, name: &Name, loads: &[Option<QueueLoad>], looks: &mut usize) -> Option<Vec<QueueLanes>> {
-        let mut all = Vec::new();
-        for (group, _) in self.partitions().zip(loads).filter(|(_, load)| load.is_some_and(|load| load.waits())) {
-            let lanes = view::lanes(&*group.replica.state.read(), name, (*looks).min(LANES_MAX))?;
-            *looks = looks.saturating_sub(lanes.looks);
-            all.push(lanes);
-        }
-        Some(all)
+    /// The lanes of a queue, all partitions'.
+    fn lanes(&mut self, name: &Name, loads: &[Option<QueueLoad>], served: &Served, busiest: &[u64]) -> Option<Lanes> {
+        let waiting = self.cluster.job_groups().zip(loads);
+        let waiting =
+            waiting.filter_map(|(group, load)| Some(Replica { group, name, load: load.filter(QueueLoad::waits)? }));
+        self.surveys.lanes(name, &waiting.collect::<Vec<_>>(), served, busiest)
     }
 
-    /// Looks at a queue; how much of it is shut. Of all queues together, so many lanes may be looked at.
-    fn look(&self, name: &Name, queue: &Mutex<Queue>, looks: &mut usize) -> f64 {
+    /// Looks at a queue; how much of it is shut.
+    fn look(&mut self, name: &Name, queue: &Mutex<Queue>) -> f64 {
         // Read before the queue is locked: a replica may be busy with an entry.
         let now = Instant::now();
         let loads: Vec<_> = self.partitions().map(|group| view::load(&*group.replica.state.read(), name)).collect();
-        let mut lanes = self.lanes(name, &loads, looks);
         let served = self.served.get(name).cloned().unwrap_or_default();
+        let busiest = queue.lock().lanes.as_ref().map(Lanes::busiest).unwrap_or_default();
+        let lanes = self.lanes(name, &loads, &served, &busiest);
         let held_ms = self.dispatch.balance.held_ms(&self.cluster, name).map(|ms| ms as f64);
-        let queue = &mut *queue.lock();
+        let mut locked = queue.lock();
+        let queue = &mut *locked;
         let slots = self.slots.get(name).copied().unwrap_or(0.0);
         let mut look = Look { slots, starts_per_ms_max: f64::INFINITY, tokens: f64::INFINITY, ..Look::default() };
         look.held_ms = held_ms;
@@ -221,9 +224,10 @@ impl Watch {
             since = since.plus(load.flow.since(*before));
             *before = load.flow;
         }
-        let unmet = lanes.iter_mut().flatten().fold(0.0, |sum, lanes| sum + leave_out(lanes, &served, &mut look.open));
+        look.open = lanes.as_ref().map_or(look.open, Lanes::open);
+        let unmet = lanes.as_ref().map_or(0.0, Lanes::unmet);
         let unmet_before = std::mem::replace(&mut queue.unmet, unmet);
-        (queue.lanes, queue.served) = (lanes.and_then(Lanes::of), served);
+        let replaced = (std::mem::replace(&mut queue.lanes, lanes), std::mem::replace(&mut queue.served, served));
         look.elapsed_ms = queue.looked.map_or(0.0, |looked| now.duration_since(looked).as_secs_f64() * 1e3);
         look.served = (since.served as f64, since.service_ms as f64, since.service_ms2 as f64);
         if !is_first {
@@ -242,6 +246,9 @@ impl Watch {
         let standing = queue.control.tick(&look, &counts);
         let shut = standing.gate.shut();
         queue.standing = Some(standing);
+        // What was replaced may take a while to free, and enqueues wait for the lock.
+        drop(locked);
+        drop(replaced);
         shut
     }
 
@@ -294,25 +301,34 @@ impl Watch {
     }
 }
 
-/// Leaves the lanes out whose jobs no live worker may have; how many jobs these are.
-fn leave_out(lanes: &mut QueueLanes, served: &Served, open: &mut [f64; PRIORITIES]) -> f64 {
-    let mut unmet = 0.0;
-    lanes.lanes.retain(|LaneLoad { project, requirements, open: waits, .. }| {
-        let is_met = served.may_have(project, requirements.iter());
-        if !is_met {
-            for (open, waits) in open.iter_mut().zip(waits) {
-                *open = (*open - *waits as f64).max(0.0);
-                unmet += *waits as f64;
-            }
-        }
-        is_met
-    });
-    unmet
+/// A queue in this node's replica of a partition.
+struct Replica<'a> {
+    group: &'a Group,
+    name: &'a Name,
+    load: QueueLoad,
+}
+
+impl Partition for Replica<'_> {
+    fn load(&self) -> &QueueLoad {
+        &self.load
+    }
+
+    fn lanes(&self, max: usize) -> Option<QueueLanes> {
+        view::lanes(&*self.group.replica.state.read(), self.name, max)
+    }
+
+    fn lanes_from(&self, from: u64, max: usize) -> (QueueLanes, Option<u64>) {
+        view::lanes_from(&*self.group.replica.state.read(), self.name, from, max)
+    }
+
+    fn lanes_at(&self, numbers: &[u64]) -> QueueLanes {
+        view::lanes_at(&*self.group.replica.state.read(), self.name, numbers)
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use bravo_model::view::LaneLoad;
 
     use super::*;
     use crate::admission::queue::{Ask, Control, Counts, Verdict};
@@ -321,13 +337,13 @@ mod tests {
         let requirements = gpu.then(|| ("gpu".to_owned(), "yes".to_owned())).into_iter().collect();
         let mut open = [0; PRIORITIES];
         open[4] = jobs;
-        LaneLoad { project: project.into(), key: None, requirements, open }
+        LaneLoad { number: 0, project: project.into(), key: None, requirements, open }
     }
 
     /// What is said of a job with two seconds of time after a minute in which jobs waited that nobody may have.
     fn judged(is_left_out: bool) -> Verdict {
         let mut served = Served::default();
-        served.add(Profile::default());
+        served.add(&Arc::new(Profile::default()));
         let mut control = Control::default();
         let mut standing = None;
         for _ in 0..240 {
@@ -344,10 +360,10 @@ mod tests {
             };
             look.open[4] = 10_003.0;
             let lanes = vec![lane("a", true, 10_000), lane("a", false, 3)];
-            let mut lanes = QueueLanes { lanes, weights: BTreeMap::new(), looks: 2 };
+            let lanes = Lanes::of(vec![QueueLanes { lanes, ..QueueLanes::default() }], &served).unwrap();
+            assert_eq!((lanes.unmet(), lanes.open()[4]), (10_000.0, 3.0));
             if is_left_out {
-                assert_eq!(leave_out(&mut lanes, &served, &mut look.open), 10_000.0);
-                assert_eq!((lanes.lanes.len(), look.open[4]), (1, 3.0));
+                look.open = lanes.open();
             }
             standing = Some(control.tick(&look, &Counts::default()));
         }

@@ -47,9 +47,11 @@ fn flooded() -> Admission {
     (0..20).for_each(|_| queue.standing = Some(queue.control.tick(&look, &counts)));
     let mut open = [0; PRIORITIES];
     open[4] = 10_000;
-    let lane = LaneLoad { project: "a".into(), key: None, requirements: BTreeMap::new(), open };
-    queue.lanes = Lanes::of(vec![QueueLanes { lanes: vec![lane], ..QueueLanes::default() }]);
-    queue.served.add(Profile::default());
+    let lane = LaneLoad { number: 0, project: "a".into(), key: None, requirements: BTreeMap::new(), open };
+    let mut served = Served::default();
+    served.add(&Arc::new(Profile::default()));
+    queue.lanes = Lanes::of(vec![QueueLanes { lanes: vec![lane], ..QueueLanes::default() }], &served);
+    queue.served = Arc::new(served);
     queue.looked = Some(now);
     admission
 }
