@@ -7,6 +7,7 @@ use bravo_model::view::{self, Pending};
 use bravo_model::workflow::WorkflowId;
 use bravo_model::{JobId, Read, Time};
 
+use super::reads::page_limit;
 use crate::{Code, Refusal, proto};
 
 /// The page that a request asks for, of a run in these rows.
@@ -16,16 +17,13 @@ pub fn page(
     now: Time,
     request: &proto::ListPendingRequest,
 ) -> Result<proto::ListPendingResponse, Refusal> {
-    let limit = request.limit.unwrap_or(100);
-    if !(1..=1_000).contains(&limit) {
-        return Err(Refusal::new(Code::InvalidArgument, "limit: 1 to 1000"));
-    }
+    let limit = page_limit(request.limit)?;
     let from = match request.cursor.as_str() {
         "" => Some([0; 16]),
         cursor => URL_SAFE_NO_PAD.decode(cursor).ok().and_then(|hash| hash.try_into().ok()),
     };
     let from = from.ok_or_else(|| Refusal::new(Code::InvalidArgument, "cursor: not one of this list"))?;
-    let (found, next) = view::pending(rows, id.seq, now, &from, limit as usize);
+    let (found, next) = view::pending(rows, id.seq, now, &from, limit);
     Ok(proto::ListPendingResponse {
         pending: found.into_iter().map(|pending| one(id.partition, pending)).collect(),
         next_cursor: next.map(|hash| URL_SAFE_NO_PAD.encode(hash)).unwrap_or_default(),

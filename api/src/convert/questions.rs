@@ -2,6 +2,7 @@
 
 use bravo_model::{JobId, Read, Time, limits, view};
 
+use super::reads::page_limit;
 use super::{invalid, runs};
 use crate::{Refusal, proto};
 
@@ -12,10 +13,7 @@ pub fn page(
     now: Time,
     request: &proto::ListRunQuestionsRequest,
 ) -> Result<proto::ListQuestionsResponse, Refusal> {
-    let limit = request.limit.unwrap_or(100);
-    if !(1..=1_000).contains(&limit) {
-        return Err(invalid("limit: 1 to 1000"));
-    }
+    let limit = page_limit(request.limit)?;
     let from: u32 = match request.cursor.as_str() {
         "" => 0,
         cursor => cursor.parse().map_err(|_| invalid("cursor: not one of this list"))?,
@@ -23,7 +21,7 @@ pub fn page(
     let (mut page, mut bytes) = (proto::ListQuestionsResponse::default(), 0);
     for open in view::questions_of(rows, id.seq, now).iter().filter(|open| open.wait.number >= from) {
         bytes += open.bytes();
-        if page.questions.len() == limit as usize || bytes > limits::QUESTION_PAGE_BYTES_MAX {
+        if page.questions.len() == limit || bytes > limits::QUESTION_PAGE_BYTES_MAX {
             page.next_cursor = open.wait.number.to_string();
             break;
         }

@@ -3,11 +3,19 @@
 use bravo_model::Name;
 use bravo_model::command::ListFilter;
 
-use super::{At, jobs};
+use super::{At, invalid, jobs};
 use crate::{Refusal, limits, proto};
 
 /// Rows of a page unless the caller says otherwise.
 const LIMIT_DEFAULT: u32 = 100;
+
+/// The size of a page that a caller asks for.
+pub fn page_limit(limit: Option<u32>) -> Result<usize, Refusal> {
+    match limit.unwrap_or(LIMIT_DEFAULT) {
+        limit @ 1..=1_000 => Ok(limit as usize),
+        _ => Err(invalid("limit: 1 to 1000")),
+    }
+}
 
 /// How fresh a read must be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

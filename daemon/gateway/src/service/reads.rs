@@ -78,14 +78,6 @@ pub(crate) async fn own_replica<'a>(
     Ok(&here.replica)
 }
 
-/// The size of a page that a caller asks for.
-pub(crate) fn page_limit(limit: Option<u32>) -> Result<usize, Refusal> {
-    match limit.unwrap_or(100) {
-        limit @ 1..=1_000 => Ok(limit as usize),
-        _ => Err(Refusal::new(Code::InvalidArgument, "limit: 1 to 1000")),
-    }
-}
-
 /// Lists are stale unless the caller says otherwise.
 pub(crate) fn or_stale(freshness: Freshness) -> Freshness {
     match freshness {

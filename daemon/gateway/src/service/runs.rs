@@ -4,19 +4,20 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use bravo_api::convert::reads::Freshness;
+use bravo_api::convert::reads::{Freshness, page_limit};
 use bravo_api::convert::{jobs as convert, pending, questions, runs};
 use bravo_api::large::named_signal;
 use bravo_api::template::refuses_answer;
 use bravo_api::{Rejection, proto};
 use bravo_cluster::Repeat;
 use bravo_cluster::protocol::{JournalRead, queries};
+use bravo_cluster::raft::replica::Replica;
 use bravo_common::ids::partition_group;
 use bravo_common::telemetry::events::RunsAsked;
 use bravo_model::audit::NewEntry;
 use bravo_model::run::{NewChild, Spawn, SpawnWorkflow, Tell};
 use bravo_model::view::OpenQuestion;
-use bravo_model::{Code, Command, Job, JobId, Name, Refusal, Reply, rules, view};
+use bravo_model::{Code, Command, Job, JobId, Name, Refusal, Reply, Time, rules, view};
 use bytes::Bytes;
 use futures_util::future::join_all;
 
@@ -198,39 +199,36 @@ pub(crate) async fn journal(app: &Arc<App>, call: &Call, id: JobId, after: u32) 
     Ok(runs::journal((entries, next)))
 }
 
-/// The waits of a run, and its children that have not ended. This node's replica answers, so the leader may be of a version
-/// that does not know the call.
+/// This node's replica, up to date and with a job that the caller sees; that job, and the time. Since it answers, the leader may be of
+/// a version that does not know the call.
+async fn replica_with<'a>(app: &'a App, call: &Call, id: &str) -> Result<(&'a Replica, JobId, Time), Refusal> {
+    let id = convert::job_id(id)?;
+    let group = group(app, id)?;
+    let replica = own_replica(app, call, group, Freshness::Linearizable).await?;
+    if !view::job(&*replica.state.read(), id.seq).is_some_and(|job| call.caller.sees(&job.project)) {
+        return Err(no_job(id));
+    }
+    Ok((replica, id, app.cluster.now(group)))
+}
+
+/// The waits of a run, and its children that have not ended.
 pub(crate) async fn pending(
     app: &Arc<App>,
     call: &Call,
     request: proto::ListPendingRequest,
 ) -> Result<proto::ListPendingResponse, Refusal> {
-    let id = convert::job_id(&request.id)?;
-    let group = group(app, id)?;
-    let replica = own_replica(app, call, group, Freshness::Linearizable).await?;
-    let now = app.cluster.now(group);
-    let rows = &*replica.state.read();
-    if !view::job(rows, id.seq).is_some_and(|job| call.caller.sees(&job.project)) {
-        return Err(no_job(id));
-    }
-    pending::page(rows, id, now, &request)
+    let (replica, id, now) = replica_with(app, call, &request.id).await?;
+    pending::page(&*replica.state.read(), id, now, &request)
 }
 
-/// The open questions of one run. This node's replica answers, as for [`pending()`].
+/// The open questions of one run.
 pub(crate) async fn questions_of(
     app: &Arc<App>,
     call: &Call,
     request: proto::ListRunQuestionsRequest,
 ) -> Result<proto::ListQuestionsResponse, Refusal> {
-    let id = convert::job_id(&request.id)?;
-    let group = group(app, id)?;
-    let replica = own_replica(app, call, group, Freshness::Linearizable).await?;
-    let now = app.cluster.now(group);
-    let rows = &*replica.state.read();
-    if !view::job(rows, id.seq).is_some_and(|job| call.caller.sees(&job.project)) {
-        return Err(no_job(id));
-    }
-    questions::page(rows, id, now, &request)
+    let (replica, id, now) = replica_with(app, call, &request.id).await?;
+    questions::page(&*replica.state.read(), id, now, &request)
 }
 
 /// Open questions, those of each project from the oldest on: of a project, or of all that the caller sees.
@@ -239,10 +237,7 @@ pub(crate) async fn questions(
     call: &Call,
     request: proto::ListQuestionsRequest,
 ) -> Result<proto::ListQuestionsResponse, Refusal> {
-    let limit = request.limit.unwrap_or(100);
-    if !(1..=1_000).contains(&limit) {
-        return Err(Refusal::new(Code::InvalidArgument, "limit: 1 to 1000"));
-    }
+    let limit = page_limit(request.limit)?;
     let mut project = match request.project_id.as_str() {
         "" => None,
         text => Some(Name::parse("project_id", text)?),
@@ -253,8 +248,11 @@ pub(crate) async fn questions(
     let after = URL_SAFE_NO_PAD.decode(&request.cursor);
     let after = after.map_err(|_| Refusal::new(Code::InvalidArgument, "cursor: not one of this list"))?;
     let reads = (0..app.cluster.partitions()).map(|partition| {
-        let query =
-            queries::Questions { project: project.clone(), after: place_in(partition, &after), limit: limit + 1 };
+        let query = queries::Questions {
+            project: project.clone(),
+            after: place_in(partition, &after),
+            limit: limit as u32 + 1,
+        };
         async move { (partition, app.cluster.read(partition_group(partition), query, call.deadline).await) }
     });
     let mut found: Vec<(u16, OpenQuestion)> = Vec::new();
@@ -263,8 +261,8 @@ pub(crate) async fn questions(
     }
     // Places are in the same order in all partitions. Equal ones stay in the order of their partitions.
     found.sort_by(|(_, a), (_, b)| a.place.cmp(&b.place));
-    let has_more = found.len() > limit as usize;
-    found.truncate(limit as usize);
+    let has_more = found.len() > limit;
+    found.truncate(limit);
     let last = found
         .last()
         .filter(|_| has_more)

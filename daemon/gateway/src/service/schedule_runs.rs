@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bravo_api::Timestamp;
-use bravo_api::convert::reads::Freshness;
+use bravo_api::convert::reads::{Freshness, page_limit};
 use bravo_api::json::{BackfillAnswer, BackfillBody, ScheduleRunAnswer, ScheduleRunListAnswer, ScheduleRunsQuery};
 use bravo_cluster::Repeat;
 use bravo_common::ids::partition_group;
@@ -13,7 +13,7 @@ use bravo_model::workflow::WorkflowId;
 use bravo_model::{Code, Command, JobId, Name, Read, Refusal, Reply, Time, limits, view};
 use futures_util::future::try_join_all;
 
-use super::reads::{own_replica, page_limit};
+use super::reads::own_replica;
 use super::schedules::{self, home, no_schedule};
 use super::wrong_reply;
 use crate::app::App;

@@ -28,7 +28,7 @@ const CLOCKS_MS: Time = 1_000;
 const PER_MS: u64 = 1 << 12;
 /// Bytes of events that are handed on at a time.
 const PART_BYTES: usize = 256 << 10;
-/// A stream's run is looked up in each of so many sweeps after its last event. Most have ended and expired by then.
+/// A stream's run is looked up in each of so many sweeps after its last event. One that ends within five minutes of it expires meanwhile.
 const SWEEPS_AT_FIRST: u32 = 32;
 /// Later the pauses double, up to so many sweeps.
 const PAUSE_MAX: u32 = 256;

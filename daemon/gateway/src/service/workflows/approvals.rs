@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bravo_api::Timestamp;
+use bravo_api::convert::reads::page_limit;
 use bravo_api::json::{ApprovalAnswer, ApprovalListAnswer, ListApprovalsQuery, ReadQuery};
 use bravo_common::ids::partition_group;
 use bravo_model::view::{self, Approval};
@@ -13,7 +14,7 @@ use bravo_model::{Code, Name, Refusal};
 
 use crate::app::App;
 use crate::call::Call;
-use crate::service::reads::{or_stale, own_replica, page_limit};
+use crate::service::reads::{or_stale, own_replica};
 
 /// A page of approvals: of a project, or of all that the caller sees.
 pub(crate) async fn approvals(
