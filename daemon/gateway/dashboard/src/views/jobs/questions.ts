@@ -1,4 +1,5 @@
 import { ApiError, get, path } from "../../api/http";
+import { getPages } from "../../api/pages";
 import type { JobAnswer, QuestionAnswer, QuestionListAnswer } from "../../api/schema";
 import { SELDOM_MS, useLoad } from "../../state/load";
 import { search } from "../../state/route";
@@ -11,22 +12,12 @@ export function useQuestions(job: JobAnswer): QuestionAnswer[] {
 
 async function read({ id, project_id }: JobAnswer): Promise<QuestionAnswer[]> {
     try {
-        return await readOwn(id);
+        const pages = await getPages<QuestionListAnswer>(path`/jobs/${id}/questions`);
+        return pages.flatMap(({ questions }) => questions);
     } catch (error) {
         if (!(error instanceof ApiError && error.status === 404)) throw error;
         // During an upgrade, a node that lacks that list may answer.
         const all = await get<QuestionListAnswer>(`/questions${search({ project_id, limit: 1_000 })}`);
         return all.questions.filter(({ job_id }) => job_id === id);
     }
-}
-
-async function readOwn(id: string): Promise<QuestionAnswer[]> {
-    const questions: QuestionAnswer[] = [];
-    let cursor: string | undefined;
-    do {
-        const page = await get<QuestionListAnswer>(path`/jobs/${id}/questions` + search({ limit: 1_000, cursor }));
-        questions.push(...page.questions);
-        cursor = page.next_cursor ?? undefined;
-    } while (cursor);
-    return questions;
 }

@@ -1,9 +1,10 @@
 /** A whole journal without its values, read once and then only where it can have changed, and what is not in it yet. */
 import { useMemo } from "preact/hooks";
 import { get, path } from "../../api/http";
+import { getPages } from "../../api/pages";
 import type { EntryAnswer, JobAnswer, JournalAnswer, PendingAnswer, PendingListAnswer } from "../../api/schema";
 import { SELDOM_MS, useLoad } from "../../state/load";
-import { pathOfId, search } from "../../state/route";
+import { pathOfId } from "../../state/route";
 
 export interface Entry {
     key: string;
@@ -39,7 +40,8 @@ export function useJournal({ id, finished_at }: JobAnswer): Journal | undefined 
     const known = useMemo(() => ({ journal: empty() }), [id, finished_at]);
     const load = async () => {
         // In this order, what ends between the two reads is in both and not in neither.
-        const pending = await readPending(id);
+        const pages = await getPages<PendingListAnswer>(path`/jobs/${id}/pending`);
+        const pending = pages.flatMap((page) => page.pending);
         const journal = await readOn(id, known.journal);
         for (const { key, child_id, since } of pending)
             if (child_id) journal.children.set(key, { id: child_id, at: Date.parse(since) });
@@ -49,17 +51,6 @@ export function useJournal({ id, finished_at }: JobAnswer): Journal | undefined 
     const { entries, pending } = known.journal;
     const everyMs = finished_at ? SELDOM_MS : Math.max(1_000, entries.size + pending.length);
     return useLoad(`${id} ${finished_at ?? ""}`, load, everyMs).data;
-}
-
-async function readPending(id: string): Promise<PendingAnswer[]> {
-    const pending: PendingAnswer[] = [];
-    let cursor: string | undefined;
-    do {
-        const page = await get<PendingListAnswer>(path`/jobs/${id}/pending` + search({ limit: 1_000, cursor }));
-        pending.push(...page.pending);
-        cursor = page.next_cursor ?? undefined;
-    } while (cursor);
-    return pending;
 }
 
 async function readOn(id: string, old: Journal): Promise<Journal> {
