@@ -4,6 +4,8 @@
 //! (openraft does the replay), so `applied_state` never claims more than what is durable.
 
 mod healing;
+#[cfg(test)]
+mod tests;
 
 use std::io;
 use std::path::PathBuf;

@@ -29,7 +29,7 @@ const ENTRY_LOAD_MAX: Duration = Duration::from_millis(50);
 #[derive(Default)]
 pub(super) struct Usage {
     /// Bytes held in memory, as of the last maintenance.
-    bytes: AtomicU64,
+    pub(super) bytes: AtomicU64,
     /// Whether the state was well beyond its budget after the last entry. Kept here, so that asking takes no lock.
     pub(super) is_crowded: AtomicBool,
     /// Nanoseconds spent on applying entries, of each at most [`ENTRY_LOAD_MAX`].

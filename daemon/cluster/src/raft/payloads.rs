@@ -99,7 +99,11 @@ pub(super) mod tests {
     use crate::raft::effects::Effects;
 
     pub(in crate::raft) async fn replica(dir: &Path) -> Arc<Replica> {
-        let rows = StateStore::new(Arc::new(MemoryEngine::new()), StateOptions::default());
+        replica_with(dir, StateOptions::default()).await
+    }
+
+    pub(in crate::raft) async fn replica_with(dir: &Path, options: StateOptions) -> Arc<Replica> {
+        let rows = StateStore::new(Arc::new(MemoryEngine::new()), options);
         let cache = PayloadCache::open(dir, CacheOptions { disk_bytes: 0, ..CacheOptions::default() }).await.unwrap();
         Replica::new(1, 1, rows, cache, Effects::new().0, Arc::new(Feed::new(1)), DiskSpace::new(dir, dir, 0))
     }
