@@ -1,13 +1,16 @@
 """How a node catches up with a large backlog that goes on growing. Needs Linux.
 
-python3 benches/catch_up.py FOLDER_OF_PROGRAMS [--jobs N] [--rate N] [--away S] [--held MIB] [--patience S] [--port N]
+python3 benches/catch_up.py FOLDER_OF_PROGRAMS [--jobs N] [--rate N] [--away S] [--held MIB] [--lasts S]
+    [--patience S] [--port N]
 """
 
 import argparse
 import base64
 import json
+import math
 import os
 import random
+import signal
 import subprocess
 import time
 from collections.abc import Iterator
@@ -21,6 +24,8 @@ from turns import PATIENT
 
 LATE = 3
 BEHIND_MAX = 100
+# Seconds; longer than a silent connection lasts.
+BREAK = 4
 
 
 def add(cluster: Cluster) -> None:
@@ -76,12 +81,23 @@ def number(file: Path, name: str) -> int:
     return int(words[words.index(name) + 1])
 
 
-def comes_back(cluster: Cluster, patience: int) -> str:
+def break_connections(cluster: Cluster) -> None:
+    """The node stands still until the others have given it up."""
+    cluster.nodes[LATE].send_signal(signal.SIGSTOP)
+    time.sleep(BREAK)
+    cluster.nodes[LATE].send_signal(signal.SIGCONT)
+
+
+def comes_back(cluster: Cluster, patience: int, lasts: float = math.inf) -> str:
     jobs, began, longest = waiting(cluster), time.monotonic(), 0
     cluster.start(LATE)
+    connected = time.monotonic()
     while not (has_caught_up := is_in_step(cluster)) and time.monotonic() < began + patience:
         longest = max(longest, log_mib(cluster))
         time.sleep(0.2)
+        if time.monotonic() > connected + lasts:
+            break_connections(cluster)
+            connected = time.monotonic()
     took, process = time.monotonic() - began, Path(f"/proc/{cluster.nodes[LATE].pid}")
     written, memory = number(process / "io", "write_bytes:") >> 20, number(process / "status", "VmHWM:") >> 10
     state = "in step" if has_caught_up else "still behind"
@@ -121,6 +137,7 @@ def main() -> None:
     parser.add_argument("--rate", type=int, default=30_000, help="jobs a second that come meanwhile")
     parser.add_argument("--away", type=int, default=20, help="seconds")
     parser.add_argument("--held", type=int, help="MiB; also with a node away until its leader's log is so long")
+    parser.add_argument("--lasts", type=float, help="seconds; only the first case, with connections that break so often")
     parser.add_argument("--patience", type=int, default=120, help="seconds")
     parser.add_argument("--port", type=int, default=17700)
     args = parser.parse_args()
@@ -133,7 +150,10 @@ def main() -> None:
                 longest = max(longest, log_mib(cluster))
         print(f"{args.jobs} jobs: disk {cluster.disk_mib()} MiB, longest log {longest} MiB", flush=True)
         with growing(cluster, args.rate):
-            print("a node that missed them all is", comes_back(cluster, args.patience), flush=True)
+            first = comes_back(cluster, args.patience, args.lasts or math.inf)
+            print("a node that missed them all is", first, flush=True)
+        if args.lasts:
+            return
         hold(cluster, 0, args.patience)
         with growing(cluster, args.rate):
             time.sleep(args.away)

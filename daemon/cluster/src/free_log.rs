@@ -79,7 +79,7 @@ async fn free(group: &Group, bounds: Bounds) -> anyhow::Result<bool> {
         for lag in dropped.iter().filter(|lag| lag.is_there) {
             LeftBehind { group: group.replica.group, node: lag.node }.emit();
         }
-        group.leave_behind(dropped.iter().map(|lag| lag.node).collect());
+        group.leave_behind(upto, dropped.iter().map(|lag| lag.node).collect());
     }
     let is_due = excess.is_some_and(|excess| status.snapshot < excess.min(may_go).min(group.replica.applied()));
     if is_due {

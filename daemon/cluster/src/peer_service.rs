@@ -8,7 +8,6 @@ use anyhow::Context;
 use bravo_common::ids::{GroupId, NodeId};
 use bravo_model::grown::Grown;
 use bravo_model::{Code, Refusal, Time};
-use bravo_storage::snapshot::SnapshotReceiver;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
@@ -17,24 +16,15 @@ use openraft::raft::StreamAppendError;
 use quinn::RecvStream;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer, Request, Response, SnapshotStart};
+use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer, Request, Response};
 use crate::raft::group::Group;
 use crate::raft::intake;
-use crate::raft::machine::snapshot_name;
 use crate::raft::strides::Stride;
-use crate::raft_types::alias::{self, Snapshot, SnapshotMeta};
-use crate::raft_types::stored::Vote;
+use crate::raft_types::alias;
 use crate::raft_types::stored::messages::{AppendRequest, appended};
 use crate::router::Cluster;
 use crate::transport;
 use crate::transport::server::Service;
-
-/// Longest head of a snapshot stream.
-const HEAD_BYTES_MAX: usize = 1 << 20;
-
-/// How long a snapshot waits for room on the disk. The leader sends one that was refused again at once, so this is also the
-/// pause between its tries.
-const SPACE_PATIENCE: Duration = Duration::from_secs(10);
 
 /// While the node starts: how often a connection looks for the members to go by.
 const START_LOOK: Duration = Duration::from_secs(1);
@@ -67,36 +57,10 @@ impl PeerService {
         self.cluster.get()?.group(group)
     }
 
-    async fn receive(&self, id: GroupId, mut stream: RecvStream) -> anyhow::Result<Bytes> {
+    async fn receive(&self, id: GroupId, stream: RecvStream) -> anyhow::Result<Bytes> {
         let group = self.group(id).context("the group does not run here")?;
-        let mut len = [0; 4];
-        stream.read_exact(&mut len).await?;
-        let len = u32::from_le_bytes(len) as usize;
-        anyhow::ensure!(len <= HEAD_BYTES_MAX, "a snapshot head of {len} bytes");
-        let mut head = vec![0; len];
-        stream.read_exact(&mut head).await?;
-        let SnapshotStart { first: head, new: bytes } = transport::unpack(&head)?;
-        let disk = &group.replica.disk_space;
-        anyhow::ensure!(disk.wait_for(bytes, SPACE_PATIENCE).await, "the disk has no room for its {bytes} bytes");
         let folder = self.snapshots.get().context("the node is starting")?;
-        let meta = SnapshotMeta::from(head.meta);
-        let mut receiver = SnapshotReceiver::new(folder, id, snapshot_name(&meta))?;
-        while let Some(chunk) = stream.read_chunk(1 << 20, true).await? {
-            // Other files grow too, and earlier versions do not announce the size of a snapshot.
-            if !disk.has(chunk.bytes.len() as u64) {
-                let bytes = receiver.len();
-                drop(receiver);
-                tokio::time::sleep(SPACE_PATIENCE).await;
-                anyhow::bail!("the disk has no room for more than {bytes} bytes of it");
-            }
-            tokio::task::block_in_place(|| receiver.write_chunk(&chunk.bytes))?;
-        }
-        let file = tokio::task::block_in_place(|| receiver.finish())?;
-        let snapshot = Snapshot { meta, snapshot: file };
-        group.replica.hear();
-        let answer = group.raft.install_full_snapshot(head.vote.into(), snapshot).await?;
-        group.replica.hear();
-        Ok(transport::pack(&Vote::from(answer.vote))?)
+        Ok(transport::pack(&group.receive_snapshot(folder, stream).await?)?)
     }
 }
 

@@ -17,12 +17,21 @@ impl SnapshotFile {
     /// All of it as one file that leans on no other. It is made while it is read. It has bundles if it may have additions:
     /// before that, the other node may not know them.
     pub fn whole(&self) -> Result<impl Read + Send + use<>, SnapshotError> {
+        self.whole_from(0)
+    }
+
+    /// The same bytes from `offset` on. Of those before, at most one line's pieces are read. Blocks.
+    pub fn whole_from(&self, offset: u64) -> Result<impl Read + Send + use<>, SnapshotError> {
         let has_bundles = self.version >= format::VERSION_ADDITIONS;
         let version = if has_bundles { self.version } else { format::VERSION_FLAT };
         let header = format::header(version, self.meta());
         let (pieces, start) = (self.pieces.clone(), header.len() as u64);
         let stretches = move || Layout { at: start, encoder: None }.of(pieces.clone(), has_bundles);
-        let bodies = stretches().map(|stretch| {
+        let (mut rest, mut passed) = (stretches().peekable(), start);
+        while let Some(Ok(stretch)) = rest.next_if(|next| next.as_ref().is_ok_and(|next| next.end <= offset)) {
+            passed = stretch.end;
+        }
+        let bodies = rest.map(|stretch| {
             let Stretch { frames, list, .. } = stretch?;
             Ok(Parts { now: None, later: frames.into_iter().map(Ok) }.chain(Cursor::new(list)))
         });
@@ -37,7 +46,12 @@ impl SnapshotFile {
                 later: format::ending(version, &hashed, (count, lines), at).map(|part| part.map(Cursor::new)),
             })
         });
-        Ok(Cursor::new(header).chain(Parts { now: None, later: bodies }).chain(Parts { now: None, later: end }))
+        let mut header = Cursor::new(header);
+        header.set_position(offset);
+        let mut bytes = header.chain(Parts { now: None, later: bodies }).chain(Parts { now: None, later: end });
+        io::copy(&mut bytes.by_ref().take(offset.saturating_sub(passed)), &mut io::sink())
+            .map_err(SnapshotError::io("read", self.path()))?;
+        Ok(bytes)
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use bravo_cluster::protocol::{AskRepair, GetDigest, GetSliceDigest, Request, Response};
+use bravo_cluster::protocol::{AskRepair, GetSliceDigest, Request, Response};
 use bravo_cluster::raft::replica::Replica;
 use bravo_cluster::{Cluster, Repeat};
 use bravo_common::ids::{GroupId, META_GROUP};
@@ -13,18 +13,10 @@ use bravo_model::command::NewJob;
 use bravo_model::{Command, Envelope, Key, Name, Payload, Reply, Txn, table, view};
 use bravo_tests::embedded::Embedded;
 
-const JOBS: GroupId = 1;
+use super::nodes::{JOBS, are_equal, until};
 
 fn soon() -> Instant {
     Instant::now() + Duration::from_secs(60)
-}
-
-async fn until(what: &str, is_so: impl Fn() -> bool) {
-    let deadline = soon();
-    while !is_so() {
-        assert!(Instant::now() < deadline, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }
 
 async fn start(nodes: u16, scrub_interval_ms: u64) -> Embedded {
@@ -76,23 +68,6 @@ fn audited(embedded: &Embedded) -> Vec<String> {
 
 async fn until_audited(embedded: &Embedded, entry: &str) {
     until(entry, || audited(embedded).iter().any(|said| said.ends_with(entry))).await;
-}
-
-async fn are_equal(embedded: &Embedded, group: GroupId) -> bool {
-    let cluster = embedded.cluster(0);
-    let index = cluster.mark(group, soon()).await.unwrap();
-    let (mut digests, deadline) = (Vec::new(), soon());
-    for node in cluster.members().into_keys() {
-        // A node that has just started may not be reached at once.
-        digests.push(loop {
-            match cluster.call(node, GetDigest { group, index }).await {
-                Ok(digest) => break digest,
-                Err(error) => assert!(Instant::now() < deadline, "{error:?}"),
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        });
-    }
-    digests.iter().all(|digest| *digest == digests[0])
 }
 
 fn damaged(embedded: &Embedded, index: usize) -> PathBuf {

@@ -7,7 +7,9 @@ mod leaders;
 mod leaving;
 mod log;
 mod members;
+mod nodes;
 mod strides;
+mod transfers;
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -8,7 +8,10 @@ use std::time::Duration;
 use anyhow::{anyhow, ensure};
 use bravo_common::ids::{GroupId, NodeId};
 use bravo_storage::snapshot::{SnapshotFile, SnapshotName, SnapshotReceiver};
+use bytes::Bytes;
+use tokio::time::Instant;
 
+use super::offer::TURN_LASTS;
 use super::{Healing, on_disk};
 use crate::members::Member;
 use crate::protocol::{AskRepair, Call, ReadRepair, RepairOffer};
@@ -19,7 +22,7 @@ use crate::transport::Peer;
 
 /// How long one call may take.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Pause before the leader is asked again whether the snapshot is ready.
+/// Pause before the leader is asked again: whether the snapshot is ready, or for a part that did not come.
 const ASK_EVERY: Duration = Duration::from_millis(200);
 
 /// A snapshot that is checked and durable, and does not count yet.
@@ -47,7 +50,7 @@ impl Healing {
         ensure!(self.space.has(offer.bytes), "the disk has no room for a snapshot of {} bytes", offer.bytes);
         let (folder, name) = (self.snapshots.clone(), SnapshotName::new(offer.index, offer.term));
         let mut receiver = on_disk(move || SnapshotReceiver::new(&folder, group, name)).await?;
-        while let Some(part) = leader.call(ReadRepair { group, offset: receiver.len() }).await? {
+        while let Some(part) = leader.read(ReadRepair { group, offset: receiver.len() }).await? {
             ensure!(self.space.has(part.len() as u64), "the disk has no room for the rest of the snapshot");
             receiver = on_disk(move || receiver.write_chunk(&part).map(|()| receiver)).await?;
         }
@@ -92,6 +95,18 @@ impl Healing {
 }
 
 impl Asked {
+    /// Asks again while the link is broken, as long as the leader keeps this node's turn.
+    async fn read(&self, call: ReadRepair) -> Result<Option<Bytes>, CallError> {
+        let until = Instant::now() + TURN_LASTS;
+        loop {
+            match self.call(call.clone()).await {
+                Err(CallError::Transport(_) | CallError::Unknown(_)) if Instant::now() < until => {}
+                answer => return answer,
+            }
+            tokio::time::sleep(ASK_EVERY).await;
+        }
+    }
+
     async fn call<C: Call>(&self, call: C) -> Result<C::Reply, CallError> {
         let response = tokio::time::timeout(PATIENCE, self.1.request(call.into())).await;
         let response = response.map_err(|_| CallError::Unknown("no answer in time".into()))??;

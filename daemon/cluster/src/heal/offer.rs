@@ -1,13 +1,14 @@
 //! The leader's part in a repair: it shows that a majority has its rows, and gives one replica at a time a snapshot.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read};
+use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use bravo_common::ids::{GroupId, NodeId};
 use bravo_model::{Code, Refusal};
+use bravo_storage::snapshot::SnapshotFile;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -23,7 +24,7 @@ const BYTES_PER_SECOND: u64 = 32 << 20;
 /// What one call reads of the snapshot.
 const PART_BYTES: u64 = 1 << 20;
 /// A turn ends when its node has asked for nothing for so long.
-const TURN_LASTS: Duration = Duration::from_secs(15);
+pub(super) const TURN_LASTS: Duration = Duration::from_secs(15);
 
 /// Whose turn it is, by group.
 #[derive(Default)]
@@ -39,10 +40,10 @@ type Rest = Box<dyn Read + Send>;
 
 enum Stage {
     Checking,
-    Checked(anyhow::Result<(RepairOffer, Rest)>),
-    /// So many bytes are sent.
-    Sending(u64, Rest),
-    /// All is sent, it failed, or a part is being read.
+    Checked(anyhow::Result<(RepairOffer, SnapshotFile)>),
+    /// With where the last part ended, and what follows it.
+    Sending(SnapshotFile, Option<(u64, Rest)>),
+    /// It failed.
     Over,
 }
 
@@ -78,8 +79,8 @@ impl Turns {
                     (*stage, *turn.asked.lock()) = (Stage::Checking, Instant::now());
                     return Ok(None);
                 }
-                Stage::Checked(Ok((offer, rest))) => {
-                    (*stage, *turn.asked.lock()) = (Stage::Sending(0, rest), Instant::now());
+                Stage::Checked(Ok((offer, file))) => {
+                    (*stage, *turn.asked.lock()) = (Stage::Sending(file, None), Instant::now());
                     return Ok(Some(offer));
                 }
                 Stage::Checked(Err(error)) => return Err(refused(format!("{error:#}"))),
@@ -118,32 +119,33 @@ impl Turns {
         sound_leader(cluster, call.group)?;
         let over = || refused("the repair must begin anew".into());
         let turn = self.0.lock().get(&call.group).filter(|turn| turn.node == node).cloned().ok_or_else(over)?;
-        let mut rest = {
-            let mut stage = turn.stage.lock();
-            match std::mem::replace(&mut *stage, Stage::Over) {
-                Stage::Sending(sent, rest) if sent == call.offset => rest,
-                other => {
-                    *stage = other;
-                    return Err(over());
-                }
-            }
+        let (file, last) = match &mut *turn.stage.lock() {
+            Stage::Sending(file, last) => (file.clone(), last.take()),
+            _ => return Err(over()),
         };
         *turn.asked.lock() = Instant::now();
         let read = on_disk(move || {
+            let mut rest: Rest = match last {
+                Some((end, rest)) if end == call.offset => rest,
+                // The first part, or one whose answer was lost.
+                _ => Box::new(file.whole_from(call.offset)?),
+            };
             let mut part = Vec::new();
             rest.by_ref().take(PART_BYTES).read_to_end(&mut part)?;
-            io::Result::Ok((part, rest))
+            anyhow::Ok((part, rest))
         });
         let (part, rest) = read.await.map_err(|error| refused(format!("{error:#}")))?;
         if part.is_empty() {
             return Ok(None);
         }
-        *turn.stage.lock() = Stage::Sending(call.offset + part.len() as u64, rest);
+        if let Stage::Sending(_, last) = &mut *turn.stage.lock() {
+            *last = Some((call.offset + part.len() as u64, rest));
+        }
         Ok(Some(part.into()))
     }
 }
 
-async fn prepare(cluster: &Cluster, group: &Group) -> anyhow::Result<(RepairOffer, Rest)> {
+async fn prepare(cluster: &Cluster, group: &Group) -> anyhow::Result<(RepairOffer, SnapshotFile)> {
     match compare(cluster, group, BYTES_PER_SECOND).await {
         Compared::Agreed { .. } => {}
         Compared::NoMajority(detail) => bail!(detail),
@@ -154,7 +156,7 @@ async fn prepare(cluster: &Cluster, group: &Group) -> anyhow::Result<(RepairOffe
     group.scrub_snapshot(BYTES_PER_SECOND).await;
     let file = group.newest_snapshot().context("there is no snapshot")?;
     let (name, vote) = (file.name(), group.metrics().vote.into());
-    Ok((RepairOffer { vote, index: name.index, term: name.term, bytes: file.row_bytes() }, Box::new(file.whole()?)))
+    Ok((RepairOffer { vote, index: name.index, term: name.term, bytes: file.row_bytes() }, file))
 }
 
 fn sound_leader(cluster: &Cluster, group: GroupId) -> Result<&Group, CallError> {

@@ -59,7 +59,7 @@ pub struct RepairOffer {
     pub bytes: u64,
 }
 
-/// Reads the next part of the snapshot that was offered; none at its end.
+/// Reads a part of the snapshot that was offered; none at its end. Earlier builds give only the part after the last one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReadRepair {
     /// The group.

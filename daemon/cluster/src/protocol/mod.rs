@@ -157,6 +157,7 @@ calls! {
     OfferLeadership => Done(()),
     HasColdChunks => Held(Vec<bool>),
     HasBegunDigest => Waiting(bool),
+    GetReceived => Index(u64),
 }
 
 /// Any reply, or why there is none, as it travels.
@@ -174,7 +175,7 @@ pub enum Response {
     Done(()),
     /// A digest of a group's state.
     Digest([u8; 32]),
-    /// A log index.
+    /// A log index, or a place in a file.
     Index(u64),
     /// What a node knows about itself.
     Status(NodeStatus),

@@ -56,9 +56,9 @@ pub struct Append {
 /// reads the replica, which nodes of earlier builds neither say nor read.
 pub type AppendAnswer = Result<(AppendResult, Grown<Condition, bool>), String>;
 
-/// What a snapshot stream begins with; the file's bytes follow. How many there are came later: nodes of earlier builds do not
-/// say it (0), and do not read it.
-pub type SnapshotStart = Grown<SnapshotHead, u64>;
+/// What a snapshot stream begins with; the file's bytes follow. Behind the head stand about how many the file has, and with which
+/// of them the stream begins. Nodes of earlier builds say neither (0), and do not read them.
+pub type SnapshotStart = Grown<SnapshotHead, Grown<u64, u64>>;
 
 /// The head of a snapshot.
 #[derive(Serialize, Deserialize)]
@@ -67,4 +67,15 @@ pub struct SnapshotHead {
     pub vote: Vote,
     /// What is in the snapshot.
     pub meta: SnapshotMeta,
+}
+
+/// Asks a follower how many bytes it has of a snapshot whose stream broke off; 0 if that cannot go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetReceived {
+    /// The group.
+    pub group: GroupId,
+    /// The term of the leader that sends it.
+    pub term: u64,
+    /// The last entry in it.
+    pub index: u64,
 }

@@ -60,7 +60,8 @@ pub(crate) fn of_request(request: &Request) -> u32 {
         | Request::ReadRepair(_)
         | Request::OfferLeadership(_)
         | Request::HasColdChunks(_)
-        | Request::HasBegunDigest(_) => 16,
+        | Request::HasBegunDigest(_)
+        | Request::GetReceived(_) => 16,
         Request::QueryLeader(call) if is_new(&call.query) => 16,
         Request::QueryReplica(call) if is_new(&call.query) => 16,
         Request::Relay(relay) => of_request(&relay.request),

@@ -1,6 +1,7 @@
 //! Followers that lack entries, as their leader sees them. `free_log` decides for how long the log waits for them.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Poll, ready};
 
 use bravo_common::ids::NodeId;
@@ -27,9 +28,16 @@ pub(super) struct Lagging {
     sent: Mutex<BTreeMap<NodeId, (u64, u64)>>,
     /// Those for whom the log ceased to wait last.
     left_behind: watch::Sender<Vec<NodeId>>,
+    /// The last entry that was to be purged then.
+    purged: AtomicU64,
 }
 
 impl Lagging {
+    /// Whether a follower could go on with the log after a snapshot that ends with this entry.
+    pub(super) fn has_entries_after(&self, index: u64) -> bool {
+        self.purged.load(Ordering::Relaxed) <= index
+    }
+
     /// Sends a node the snapshot that ends with the entry at `index`. Unless that fails, it needs the entries from there on.
     pub(super) async fn while_sending<T, E>(
         &self,
@@ -79,8 +87,9 @@ impl Group {
         others.map(|(node, matched)| (node, matched.map(|id| id.index))).filter_map(lag).collect()
     }
 
-    /// The log waits for these no longer, so they get a snapshot.
-    pub(crate) fn leave_behind(&self, nodes: Vec<NodeId>) {
+    /// The log is purged up to this entry. It waits for these no longer, so they get a snapshot.
+    pub(crate) fn leave_behind(&self, purged: u64, nodes: Vec<NodeId>) {
+        self.replica.lagging.purged.store(purged, Ordering::Relaxed);
         self.replica.lagging.left_behind.send_replace(nodes);
     }
 

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bravo_common::time::next_beat;
 
@@ -104,6 +104,7 @@ impl Group {
             return false;
         }
         self.replica.digests.expire();
+        self.replica.incoming.expire(Instant::now());
         // In bounded steps, each under its own lock, so that apply is not held up.
         for _ in 0..MAINTENANCE_STEPS {
             let mut state = self.replica.state.write();

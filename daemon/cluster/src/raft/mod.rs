@@ -30,5 +30,6 @@ pub mod state;
 pub(crate) mod strides;
 pub mod tail;
 mod timer;
+mod transfer;
 pub(crate) mod voters;
 mod window;

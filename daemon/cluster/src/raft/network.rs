@@ -1,7 +1,6 @@
 //! openraft's network over our streams.
 
 use std::future::Future;
-use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,9 +16,10 @@ use openraft::{AnyError, OptionalSend};
 use super::moment::Moment;
 use super::pace::{pace, size};
 use super::replica::Replica;
+use super::transfer::{Outgoing, Streaming};
 use super::window;
 use crate::members::Member;
-use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer, SnapshotHead, SnapshotStart};
+use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer};
 use crate::raft_types::TypeConfig;
 use crate::raft_types::alias::{
     AppendRequest, RpcError, Snapshot, StreamAppendResult, TransferRequest, Vote, VoteRequest, VoteResponse,
@@ -27,16 +27,13 @@ use crate::raft_types::alias::{
 use crate::raft_types::stored;
 use crate::raft_types::stored::messages::taken;
 use crate::transport::mux::Mux;
-use crate::transport::peer::{Peer, read_answer};
+use crate::transport::peer::Peer;
 use crate::transport::{self, Transport, TransportError};
 
 /// A voter may have heard the leader so much later than this node did, and refuses a pre-vote for that much longer.
 const HEARD_LATER_MAX: Duration = Duration::from_millis(100);
 /// Pause before such a voter is asked again.
 const PRE_VOTE_PAUSE: Duration = Duration::from_millis(4);
-
-/// Bytes of a snapshot that are read at a time.
-const SNAPSHOT_CHUNK: usize = 256 << 10;
 
 /// Makes one group's clients of its peers.
 #[derive(Clone)]
@@ -159,41 +156,7 @@ impl Network {
         let too_slow = || Err(RpcError::Network(NetworkError::new(&AnyError::error("the log cannot wait for it"))));
         Ok(self.replica.lagging.until_left_behind(node, window::answers(requests), too_slow))
     }
-
-    /// The damage of a replica that is set aside must not spread.
-    fn may_send_snapshot(&self) -> Result<(), Streaming> {
-        let refused = || StreamingError::Unreachable(Unreachable::new(&AnyError::error("this replica is set aside")));
-        if self.replica.is_set_aside() { Err(refused()) } else { Ok(()) }
-    }
-
-    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, Streaming> {
-        self.may_send_snapshot()?;
-        let (mut send, receive) = self.peer.snapshot_stream(self.replica.group).await.map_err(|e| streaming(&e))?;
-        let head = SnapshotHead { vote: vote.into(), meta: snapshot.meta.into() };
-        let start = SnapshotStart { first: head, new: snapshot.snapshot.row_bytes() };
-        let head = transport::pack(&start).map_err(|e| streaming(&e))?;
-        let broken = |error: quinn::WriteError| StreamingError::Network(NetworkError::new(&error));
-        send.write_all(&(head.len() as u32).to_le_bytes()).await.map_err(broken)?;
-        send.write_all(&head).await.map_err(broken)?;
-        let local = |error: std::io::Error| StreamingError::Network(NetworkError::new(&error));
-        let mut bytes = snapshot.snapshot.whole().map_err(|error| local(std::io::Error::other(error)))?;
-        let mut chunk = vec![0; SNAPSHOT_CHUNK];
-        loop {
-            let read = tokio::task::block_in_place(|| bytes.read(&mut chunk)).map_err(local)?;
-            if read == 0 {
-                break;
-            }
-            self.may_send_snapshot()?;
-            send.write_all(&chunk[..read]).await.map_err(broken)?;
-        }
-        let _ = send.finish();
-        let answer = read_answer(receive).await.map_err(|e| streaming(&e))?;
-        let vote: stored::Vote = transport::unpack(&answer).map_err(|e| streaming(&e))?;
-        Ok(SnapshotResponse::new(vote.into()))
-    }
 }
-
-type Streaming = StreamingError<TypeConfig>;
 
 impl RaftNetworkV2<TypeConfig> for Network {
     type SnapshotData = bravo_storage::snapshot::SnapshotFile;
@@ -257,10 +220,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, Streaming> {
         let at = (vote.leader_id.term, snapshot.snapshot.name().index);
+        let outgoing = Outgoing { node: self.node, peer: &self.peer, replica: &self.replica, vote, snapshot };
         let sending = async {
             tokio::select! {
                 closed = cancel => Err(StreamingError::Closed(closed)),
-                sent = self.send_snapshot(vote, snapshot) => sent,
+                sent = outgoing.send() => sent.map(SnapshotResponse::new),
             }
         };
         self.replica.lagging.while_sending(self.node, at, sending).await
@@ -299,13 +263,6 @@ fn rpc(error: &TransportError) -> RpcError {
     match error {
         TransportError::Unreachable { .. } => RpcError::Unreachable(Unreachable::new(error)),
         _ => RpcError::Network(NetworkError::new(error)),
-    }
-}
-
-fn streaming(error: &TransportError) -> Streaming {
-    match error {
-        TransportError::Unreachable { .. } => StreamingError::Unreachable(Unreachable::new(error)),
-        _ => StreamingError::Network(NetworkError::new(error)),
     }
 }
 

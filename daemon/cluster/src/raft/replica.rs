@@ -27,6 +27,7 @@ use super::lease::Leadership;
 use super::maintenance::Usage;
 use super::strides::LastRead;
 use super::timer::Timer;
+use super::transfer::Incoming;
 use crate::disk_space::DiskSpace;
 use crate::events::Feed;
 use crate::protocol::Condition;
@@ -60,6 +61,8 @@ pub struct Replica {
     pub failures: Failures,
     /// What this node's disk has left.
     pub(crate) disk_space: Arc<DiskSpace>,
+    /// The snapshot that a leader began to send last.
+    pub(crate) incoming: Incoming,
     pub(super) known_leader: KnownLeader,
     pub(super) leadership: Leadership,
     pub(super) lagging: Lagging,
@@ -107,6 +110,7 @@ impl Replica {
             clock: StateClock::default(),
             failures: Failures::default(),
             disk_space,
+            incoming: Incoming::default(),
             known_leader: KnownLeader::default(),
             leadership: Leadership::default(),
             lagging: Lagging::default(),

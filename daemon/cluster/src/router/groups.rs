@@ -11,8 +11,8 @@ use super::Cluster;
 use super::calls::CallError;
 use super::leaders::no_group;
 use crate::protocol::{
-    AddMember, GetDigest, GetStatus, HasBegunDigest, NodeStatus, OfferLeadership, Propose, PutMarker, QueryLeader,
-    QueryReplica, RemoveMember, TransferLeadership,
+    AddMember, GetDigest, GetReceived, GetStatus, HasBegunDigest, NodeStatus, OfferLeadership, Propose, PutMarker,
+    QueryLeader, QueryReplica, RemoveMember, TransferLeadership,
 };
 use crate::query;
 use crate::raft::group::Group;
@@ -51,6 +51,9 @@ impl Cluster {
         });
         self.answer(self, async |cluster: Arc<Self>, _, HasBegunDigest(GetDigest { group, index })| {
             Ok(cluster.known_group(group)?.has_begun_digest(index))
+        });
+        self.answer(self, async |cluster: Arc<Self>, _, call: GetReceived| {
+            Ok(cluster.known_group(call.group)?.replica.incoming.received(call))
         });
         self.answer(self, async |cluster: Arc<Self>, _, call: TransferLeadership| cluster.move_leadership(call).await);
         self.answer(self, async |cluster: Arc<Self>, _, OfferLeadership| {

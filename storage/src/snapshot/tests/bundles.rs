@@ -79,6 +79,25 @@ fn a_node_that_is_sent_bundles_has_as_few_lines_as_the_sender_and_writes_on() {
 }
 
 #[test]
+fn what_is_sent_from_an_offset_is_the_rest_of_the_whole() {
+    for rules in [None, Some(bravo_model::rules::NEWEST)] {
+        let (mut node, _) = backlog(true);
+        node.rules = rules.unwrap_or(node.rules);
+        node.store.delete(&key(LARGE, 5_000));
+        let file = settled_snapshot(&mut node);
+        let (whole, mut rest) = (sent(&file).unwrap(), Vec::new());
+        let (header, end) = (format::header(file.version, file.meta()).len(), whole.len());
+        let first_line = header + file.pieces[0].row_bytes() as usize;
+        let edges = [1, header, first_line, end - format::TRAILER_BYTES, end];
+        for offset in edges.into_iter().flat_map(|at| at - 1..=at + 1).chain((0..end).step_by(end / 11)) {
+            rest.clear();
+            file.whole_from(offset as u64).unwrap().read_to_end(&mut rest).unwrap();
+            assert!(rest == whole[offset.min(end)..], "from {offset} of {end}");
+        }
+    }
+}
+
+#[test]
 fn a_change_writes_one_member_again_and_what_it_split_is_bundled_again() {
     let (mut node, _) = backlog(true);
     node.store.delete(&key(LARGE, 5_000));

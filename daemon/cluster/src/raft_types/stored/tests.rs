@@ -128,9 +128,12 @@ fn a_snapshot_is_described_as_by_the_first_release() {
     is_sent_as(head(), &hex);
     is_sent_as(SnapshotStart::from(head()), &hex);
     // Nodes of that release read a head, and nothing behind it.
-    let with_size = postcard::to_stdvec(&SnapshotStart { first: head(), new: 5 << 30 }).unwrap();
+    let with_size = postcard::to_stdvec(&Grown { first: head(), new: 5u64 << 30 }).unwrap();
     is_sent_as(postcard::from_bytes::<SnapshotHead>(&with_size).unwrap(), &hex);
-    assert_eq!(postcard::from_bytes::<SnapshotStart>(&with_size).unwrap().new, 5 << 30);
+    assert_eq!(postcard::from_bytes::<SnapshotStart>(&with_size).unwrap().new, Grown::from(5 << 30));
+    assert_eq!(postcard::to_stdvec(&SnapshotStart { first: head(), new: Grown::from(5 << 30) }).unwrap(), with_size);
+    let resumed = postcard::to_stdvec(&SnapshotStart { first: head(), new: Grown { first: 0, new: 9 } }).unwrap();
+    assert_eq!(postcard::from_bytes::<SnapshotStart>(&resumed).unwrap().new, Grown { first: 0, new: 9 });
     assert_eq!(alias::SnapshotMeta::from(SnapshotMeta::from(meta.clone())), meta);
     let place = r#"{"leader_id":300,"index":2002}"#;
     let text = format!(r#"{{"applied":{place},"membership":{{"log_id":{place},"membership":{MEMBERS}}}}}"#);
