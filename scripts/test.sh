@@ -3,7 +3,7 @@
 # gateway over sockets, a cluster in one process, the examples in the docs, and real processes that are
 # broken on purpose (docs/reliability.md, the short form), the REST interface against its description, the libraries for
 # Python and TypeScript, the dashboard, the packages, and what deploy/ has for Kubernetes, nginx and k6. Needs a Rust toolchain
-# and Python; what needs more (Node 20 with npm, and what scripts/tools.sh installs) is left out without it. As root on Debian it
+# and Python; what needs more (Node 26 with npm, and what scripts/tools.sh installs) is left out without it. As root on Debian it
 # installs what the faults and the REST interface's tests need, and as anybody else it leaves out those that need them or
 # make disks. Arguments go to cargo test.
 set -euo pipefail
@@ -34,11 +34,7 @@ trap 'kill -- "-$beside" 2> /dev/null || true' EXIT
 
 step python3 tests/top.py
 step client/python/test.sh
-if command -v npm > /dev/null; then
-    step client/typescript/test.sh
-else
-    echo "client/typescript is left out: it needs Node 20 with npm, from nodejs.org"
-fi
+step client/typescript/test.sh
 step tests/agents/test.sh
 step python3 deploy/tests
 

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Holds the TypeScript library to its style and types, and tests it at nodes of its own. Needs Node 20.11 with npm, and the
+# Holds the TypeScript library to its style and types, and tests it at nodes of its own. Needs Node 26 with npm, and the
 # programs of a build in BRAVO_BIN, or target/debug. Works on a copy in the target folder, where its tools from npm stay.
 set -euo pipefail
 cd "$(dirname "$0")"
+../../scripts/has-node.sh client/typescript || exit 0
 target="$(realpath -m "${CARGO_TARGET_DIR:-../../target}")"
 BRAVO_BIN="$(realpath "${BRAVO_BIN:-$target/debug}")"
 BRAVO_RUNS="$(realpath ../../tests/runs)"

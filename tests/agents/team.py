@@ -12,7 +12,7 @@ from provider import Provider, answer_to
 
 HERE = Path(__file__).parent
 TYPESCRIPT = os.environ.get("BRAVO_AGENTS_TYPESCRIPT")
-"""The folder of the compiled agents; none where there is no Node."""
+"""The folder of the agents, with the library installed; none where there is no Node."""
 LANGUAGES = ["python", "rust", *(["typescript"] if TYPESCRIPT else [])]
 
 
@@ -44,7 +44,7 @@ class Team:
         command = {
             "python": [sys.executable, f"{HERE}/python/worker.py", version],
             "rust": [f"{BIN}/examples/proof_{version}"],
-            "typescript": ["node", f"{TYPESCRIPT}/{version}.js"],
+            "typescript": ["node", f"{TYPESCRIPT}/{version}.ts"],
         }[self.language]
         environment = os.environ | {
             "BRAVO_SERVER": ",".join(self._nodes.urls.values()),

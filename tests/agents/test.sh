@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Proves that runs survive: one agent in Python, TypeScript and Rust at three nodes, with killed workers and leaders, changed
 # code, and a week that is skipped. Needs the programs and examples of a build in BRAVO_BIN, or target/debug, and the tools
-# that client/python/test.sh and client/typescript/test.sh leave in the target folder. Without npm, TypeScript is left out.
+# that client/python/test.sh and client/typescript/test.sh leave in the target folder. Without Node 26, TypeScript is left out.
 # Arguments go to pytest.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -15,7 +15,7 @@ for program in bravod bravo examples/proof_agent examples/proof_changed; do
     needs "$BRAVO_BIN/$program" "cargo build --workspace --bins --examples"
 done
 needs "$venv/bin/pytest" client/python/test.sh
-if command -v npm > /dev/null; then
+if ../../scripts/has-node.sh "the agent in TypeScript"; then
     needs "$library/dist/index.js" client/typescript/test.sh
     # The agents get the library as a package that is installed.
     export BRAVO_AGENTS_TYPESCRIPT="$target/agents"
@@ -27,8 +27,6 @@ if command -v npm > /dev/null; then
     cp typescript/* "$copy"
     echo '{"type": "module"}' > "$copy/package.json"
     "$library/node_modules/.bin/tsc" --project "$copy"
-else
-    echo "the agent in TypeScript is left out: it needs Node 20 with npm, from nodejs.org"
 fi
 "$venv/bin/ruff" check --no-cache .
 "$venv/bin/ruff" format --no-cache --check .

@@ -6,6 +6,7 @@ import type * as OpenTelemetry from "@opentelemetry/api";
 
 import type { Cluster, NewJob, NewWorkflow } from "./cluster.js";
 import { BravoError } from "./errors.js";
+import { TraceState } from "./tracestate.js";
 
 type Metadata = Record<string, unknown>;
 
@@ -64,7 +65,7 @@ export function within<T>({ traceparent, tracestate }: Metadata, code: () => T):
     if (api === undefined) return code();
     const [, traceId, spanId, flags] = PARENT.exec(typeof traceparent === "string" ? traceparent : "") ?? [];
     if (traceId === undefined || spanId === undefined) return code();
-    const state = typeof tracestate === "string" ? { traceState: api.createTraceState(tracestate) } : {};
+    const state = typeof tracestate === "string" ? { traceState: new TraceState(tracestate) } : {};
     const span = { traceId, spanId, traceFlags: parseInt(flags ?? "", 16), isRemote: true, ...state };
     return api.context.with(api.trace.setSpanContext(api.context.active(), span), code);
 }

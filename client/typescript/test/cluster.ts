@@ -10,7 +10,6 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 
 import type { App, WorkOptions } from "../src/index.js";
 
@@ -75,7 +74,7 @@ async function ready(port: number, cwd: string, args: string[]): Promise<Node> {
     const url = `http://127.0.0.1:${port}`;
     const until = Date.now() + START_MS;
     for (;;) {
-        // Without a limit, the first `fetch` of Node 20 never settles if its connection is closed at once.
+        // A call that gets no answer must not keep the loop from seeing that the time is over.
         const answer = await fetch(`${url}/ready`, { signal: AbortSignal.timeout(5_000) }).catch(() => undefined);
         if (answer?.ok === true) return { url, process: child };
         const end = child.exitCode ?? child.signalCode;
@@ -101,7 +100,7 @@ export function program(
     name: string,
     ...args: string[]
 ): { child: ChildProcess; said: (line: string) => Promise<void> } {
-    const script = fileURLToPath(new URL(name, import.meta.url));
+    const script = join(import.meta.dirname, name);
     const child = owned(spawn(process.execPath, [script, ...args], { stdio: ["ignore", "pipe", "pipe"] }));
     let [output, isClosed] = ["", false];
     for (const stream of [child.stdout, child.stderr]) stream.on("data", (data: Buffer) => (output += data.toString()));

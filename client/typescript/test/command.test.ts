@@ -6,7 +6,6 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
 
 import { App } from "../src/index.js";
 import { dev, ended, folder, program } from "./cluster.js";
@@ -72,7 +71,7 @@ test("a worker that is reloaded does not outlive the command", async () => {
 });
 
 test("the command ends with the shell that npx started it in", async () => {
-    const main = fileURLToPath(new URL("../src/command/main.js", import.meta.url));
+    const main = join(import.meta.dirname, "../src/command/main.js");
     const args = ["-c", '"$@"; true', "sh", process.execPath, main, files({ "app.mjs": greeter("hello") })];
     const shell = spawn("sh", args, { env: { ...process.env, npm_command: "exec" } });
     const closed = once(shell, "close");
@@ -83,13 +82,19 @@ test("the command ends with the shell that npx started it in", async () => {
     await closed;
 });
 
-test("a TypeScript file is loaded by the tsx of its project", async () => {
+test("a TypeScript file is loaded by Node itself", async () => {
+    const { child } = command(files({ "app.mts": `${greeter("stripped")} export type Name = string;` }));
+    assert.equal(await greet.run("ann"), "stripped ann");
+    await ended(child, "SIGTERM");
+});
+
+test("a TypeScript file is loaded by the tsx of its project, if that has one", async () => {
     const file = files({
-        "app.mts": greeter("typed"),
+        "app.mts": greeter("stripped"),
         "node_modules/tsx/package.json": '{"type": "module", "exports": "./index.js"}',
-        "node_modules/tsx/index.js": '(await import("node:module")).register("./hooks.js", import.meta.url);',
-        "node_modules/tsx/hooks.js":
-            'export const load = (url, _, next) => next(url, url.endsWith("ts") ? { format: "module" } : _);',
+        "node_modules/tsx/index.js": `import { registerHooks } from "node:module";
+            const compiled = { format: "module", source: ${JSON.stringify(greeter("typed"))}, shortCircuit: true };
+            registerHooks({ load: (url, context, next) => (url.endsWith("ts") ? compiled : next(url, context)) });`,
     });
     const { child } = command(file);
     assert.equal(await greet.run("ann"), "typed ann");
@@ -104,8 +109,6 @@ test("what the command cannot work on is refused in words", async () => {
         [[files({ "app.mjs": "" })], "exports no App"],
         [[files({ "app.mjs": `${IMPORT} export const a = new App(), b = new App();` })], "exports 2 Apps"],
     ];
-    const loadsTypeScript = Boolean((process.features as { typescript?: unknown }).typescript);
-    if (!loadsTypeScript) refusals.push([[files({ "app.ts": "" })], "npm install --save-dev tsx"]);
     for (const [args, words] of refusals) {
         const { child, said } = command(...args);
         await Promise.all([said(words), once(child, "exit")]);

@@ -3,11 +3,12 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 
-import { context, createTraceState, trace } from "@opentelemetry/api";
+import { context, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 
 import type { NewWorkflow } from "../src/cluster.js";
 import { App, BravoError } from "../src/index.js";
+import { TraceState } from "../src/tracestate.js";
 import { started } from "../src/tracing.js";
 import { dev, ended } from "./cluster.js";
 
@@ -21,7 +22,7 @@ process.env.BRAVO_SERVER = node.url;
 const app = new App();
 
 function inSpan<T>(spanId: string, code: () => T): T {
-    const span = { traceId: TRACE, spanId, traceFlags: 1, traceState: createTraceState("vendor=x") };
+    const span = { traceId: TRACE, spanId, traceFlags: 1, traceState: new TraceState("vendor=x") };
     return context.with(trace.setSpanContext(context.active(), span), code);
 }
 

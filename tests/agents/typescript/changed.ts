@@ -2,7 +2,7 @@
 
 import { App, ask, emit, stepId } from "bravo-queue";
 
-import { complete } from "./model.js";
+import { complete } from "./model.ts";
 
 const app = new App();
 

@@ -12,7 +12,7 @@ export class Refusal extends Error {}
 /** The one App that the file exports, under whatever name. */
 export async function load(file: string): Promise<App> {
     if (!existsSync(file)) throw new Refusal(`there is no file ${file}`);
-    if (/\.[cm]?tsx?$/.test(file)) await allowTypeScript(file);
+    if (/\.[cm]?tsx?$/.test(file)) await preferTsx(file);
     const exported = (await import(pathToFileURL(file).href)) as { default?: object | null };
     // The exports of a CommonJS module are its default.
     const values: unknown[] = [...Object.values(exported), ...Object.values<unknown>({ ...exported.default })];
@@ -23,15 +23,9 @@ export async function load(file: string): Promise<App> {
 }
 
 /** The project's tsx goes first, since it knows all of the language, and Node only what it can strip. */
-async function allowTypeScript(file: string): Promise<void> {
+async function preferTsx(file: string): Promise<void> {
     const tsx = installed("tsx", file) ?? installed("tsx", import.meta.url);
     if (tsx !== undefined) await import(pathToFileURL(tsx).href);
-    else if (!(process.features as { typescript?: string | false }).typescript) {
-        throw new Refusal(
-            `Node ${process.versions.node} does not load TypeScript: ` +
-                'run "npm install --save-dev tsx", or name a compiled file',
-        );
-    }
 }
 
 function installed(name: string, beside: string): string | undefined {
