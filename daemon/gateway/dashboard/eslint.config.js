@@ -1,7 +1,10 @@
 import eslint from "@eslint/js";
+import { defineConfig } from "eslint/config";
 import tseslint from "typescript-eslint";
 
-export default tseslint.config(
+// typescript-eslint needs the API of TypeScript 6, so package.json installs that as `typescript`. The compiler, `tsc`, is
+// that of `@typescript/native`.
+export default defineConfig(
     { ignores: ["dist", "results", "*.js", "src/api/schema.ts"] },
     eslint.configs.recommended,
     tseslint.configs.strictTypeChecked,

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Holds the dashboard to its style and types, checks that the files which nodes serve are what its source builds, and
-# tests it in Chromium at nodes of its own. Needs Node 20.19 with npm, Chromium, and the programs of a build in BRAVO_BIN,
+# tests it in Chromium at nodes of its own. Needs Node 26 with npm, Chromium, and the programs of a build in BRAVO_BIN,
 # or target/debug. Works on a copy in the target folder, where its tools from npm stay.
 #
 #   test.sh [ARGUMENT...]   arguments go to Playwright
@@ -13,10 +13,7 @@ set -euo pipefail
 [[ -z "${BRAVO_DASHBOARD_DIR:-}" ]] || BRAVO_DASHBOARD_DIR="$(realpath "$BRAVO_DASHBOARD_DIR")"
 [[ -z "${BRAVO_BIN:-}" ]] || BRAVO_BIN="$(realpath "$BRAVO_BIN")"
 cd "$(dirname "$0")"
-if ! command -v npm > /dev/null || ! node -e '
-    const [major, minor] = process.versions.node.split(".").map(Number);
-    process.exit(major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19) ? 0 : 1)'; then
-    echo "the dashboard is left out: it needs Node 20.19 or 22.12 with npm, from nodejs.org"
+if ! ../../../scripts/has-node.sh "the dashboard"; then
     [[ "${1:-}" != --build ]]
     exit
 fi
