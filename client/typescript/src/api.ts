@@ -150,18 +150,14 @@ export class Api {
         if (options.timeoutMs !== undefined) headers["x-timeout-ms"] = String(options.timeoutMs);
         const limitMs = (options.answerMs ?? ANSWER_MS) + (options.waitMs ?? 0);
         const server = this.#nodes.server;
-        // A signal of `AbortSignal.any` would stay with the caller's for as long as that lives.
-        const ended = new AbortController();
+        const late = new AbortController();
         const timer = setTimeout(() => {
-            ended.abort(new Error(`no answer in ${limitMs} ms`));
+            late.abort(new Error(`no answer in ${limitMs} ms`));
         }, limitMs);
-        const abort = (): void => {
-            ended.abort(options.signal?.reason);
-        };
-        options.signal?.addEventListener("abort", abort);
+        const signal = options.signal === undefined ? late.signal : AbortSignal.any([options.signal, late.signal]);
         try {
             // A key is for the server that it was given for, so redirects are not followed.
-            const init = { method, headers, signal: ended.signal, redirect: "error" as const };
+            const init = { method, headers, signal, redirect: "error" as const };
             const call = (): Promise<Response> => fetch(server + path, body === undefined ? init : { ...init, body });
             // It may be for several runs, and is none's own request.
             const answer = await running.run(undefined, call);
@@ -177,7 +173,6 @@ export class Api {
             throw new BravoError("unreachable", `${server} did not answer: ${reason}`, undefined, { cause: error });
         } finally {
             clearTimeout(timer);
-            options.signal?.removeEventListener("abort", abort);
         }
     }
 }

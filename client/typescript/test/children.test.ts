@@ -103,8 +103,7 @@ test("what a run does to other runs is done once", async () => {
 test("a child that ended while a step worked wins the race against it, in a replay too", async () => {
     const app = new App();
     const winners: string[] = [];
-    let end: () => void;
-    const ended = new Promise<void>((ending) => (end = ending));
+    const { promise: ended, resolve: end }: PromiseWithResolvers<void> = Promise.withResolvers();
     const child = app.task("child", () => {
         // The step ends when the child has.
         setImmediate(() => setImmediate(end));

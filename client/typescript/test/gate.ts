@@ -1,6 +1,5 @@
 /** A promise that the test resolves. */
 export function gate(): { opened: Promise<void>; open: () => void } {
-    let open = (): void => undefined;
-    const opened = new Promise<void>((resolve) => (open = resolve));
+    const { promise: opened, resolve: open }: PromiseWithResolvers<void> = Promise.withResolvers();
     return { opened, open };
 }

@@ -164,9 +164,8 @@ test("who watches a run hears all of it, over broken connections", async (contex
             for (const token of ["a", "b", "c", "d"]) await emit(token);
         });
         return async () => {
-            const heard = [];
-            for await (const event of (await write.start()).stream())
-                heard.push("data" in event ? event.data : "reset");
+            const events = (await write.start()).stream();
+            const heard = await Array.fromAsync(events, (event) => ("data" in event ? event.data : "reset"));
             assert.deepEqual(heard, ["reset", "a", "b", "c", "d"]);
         };
     });

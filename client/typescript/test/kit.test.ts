@@ -32,8 +32,7 @@ test("a test that waits for what nobody sends hears what it is", async () => {
 
 test("a run that did something untold beside a wait is woken", async () => {
     const app = new App();
-    let end = (): void => undefined;
-    const untold = new Promise<void>((ended) => (end = ended));
+    const { promise: untold, resolve: end }: PromiseWithResolvers<void> = Promise.withResolvers();
     const step = app.task("step", async () => Promise.resolve("done"));
     const run = app.task("run", async () => Promise.race([untold.then(() => step()), waitFor("never")]));
     const warned = new Promise<Error>((warning) => process.once("warning", warning));

@@ -87,8 +87,7 @@ test("an attempt that emits nothing resets what the one before it emitted", asyn
         await cutOff();
     });
     await working(app, async () => {
-        const resets = [];
-        for await (const event of (await drafting.start()).stream()) resets.push("reset" in event);
+        const resets = await Array.fromAsync((await drafting.start()).stream(), (event) => "reset" in event);
         assert.deepEqual(resets, [true, false, true]);
     });
 });

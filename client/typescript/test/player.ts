@@ -185,11 +185,8 @@ export class Player {
     }
 
     async #stream(name: string): Promise<unknown> {
-        const heard = [];
-        for await (const event of new HttpCluster(this.#api).watch(this.#jobs.get(name) ?? "")) {
-            heard.push(["reset" in event ? "reset" : "data", event]);
-        }
-        return heard;
+        const events = new HttpCluster(this.#api).watch(this.#jobs.get(name) ?? "");
+        return await Array.fromAsync(events, (event) => ["reset" in event ? "reset" : "data", event]);
     }
 }
 

@@ -147,8 +147,8 @@ test("who watches a run hears what its steps say, and when one begins anew", asy
     );
     const run = app.task("run", async () => write());
     await app.test({}, async () => {
-        const heard = [];
-        for await (const event of (await run.start()).stream()) heard.push("data" in event ? event.data : "reset");
+        const events = (await run.start()).stream();
+        const heard = await Array.fromAsync(events, (event) => ("data" in event ? event.data : "reset"));
         assert.deepEqual(heard, ["reset", "tea ", "reset", "tea ", { and: "cake" }]);
     });
 });

@@ -42,7 +42,7 @@ export class Execution {
     readonly steps = new Map<string, { markCancelled(): void }>();
     readonly #root: Scope;
     #cancelled: { error: Cancelled; isRaised: boolean } | undefined;
-    #end: ((outcome: Outcome) => void) | undefined;
+    readonly #outcome = Promise.withResolvers<Outcome>();
 
     constructor(
         readonly cluster: Cluster,
@@ -68,10 +68,8 @@ export class Execution {
     async do(): Promise<Outcome> {
         const { timeoutMs } = this.task;
         const cancelTimer = timeoutMs === undefined ? undefined : after(timeoutMs, this.#late);
-        const outcome = await new Promise<Outcome>((end) => {
-            this.#end = end;
-            void this.#call();
-        });
+        void this.#call();
+        const outcome = await this.#outcome.promise;
         cancelTimer?.();
         return outcome;
     }
@@ -107,7 +105,7 @@ export class Execution {
         this.state = state;
         this.waits.close();
         this.#root.end();
-        this.#end?.(outcome);
+        this.#outcome.resolve(outcome);
     }
 
     /** Ends the attempt, and tells the function by its signal. */

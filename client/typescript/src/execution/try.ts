@@ -54,15 +54,14 @@ export class Try {
         const waiting: unknown[] = [this.#value];
         let cancelTimer: (() => void) | undefined;
         if (timeoutMs !== undefined) {
-            const late = new Promise<never>((_, reject) => {
-                cancelTimer = after(timeoutMs, () => {
-                    const error = new Error(`no result after ${timeoutMs} ms`);
-                    this.#isLate = true;
-                    this.#scope.abort(error);
-                    reject(error);
-                });
+            const late = Promise.withResolvers<never>();
+            cancelTimer = after(timeoutMs, () => {
+                const error = new Error(`no result after ${timeoutMs} ms`);
+                this.#isLate = true;
+                this.#scope.abort(error);
+                late.reject(error);
             });
-            waiting.push(late);
+            waiting.push(late.promise);
         }
         try {
             return await Promise.race(waiting);

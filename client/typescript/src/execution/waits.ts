@@ -59,8 +59,7 @@ export class Waits {
         const { cluster } = this.execution;
         this.#lookLater();
         const clock = new AbortController();
-        let met: Open["met"] = ignore;
-        const entry = new Promise<Entry>((resolve) => (met = resolve));
+        const { promise: entry, resolve: met } = Promise.withResolvers<Entry>();
         this.#open.set(wait.key, { wait, until: cluster.now() + delayMs, entry, met, clock });
         // A run that computes beside the wait is not parked, so it has to look at the clock itself.
         if (delayMs !== Infinity) cluster.sleep(delayMs, clock.signal).then(() => this.#ring(wait.key), ignore);

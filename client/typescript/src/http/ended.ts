@@ -1,6 +1,5 @@
 /** Waits until a job or a workflow is over. */
 
-import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { EndedJob } from "../cluster.js";
@@ -33,8 +32,6 @@ export async function ended<T>(
     endOf: (found: unknown) => T | undefined | Promise<T | undefined>,
     signal?: AbortSignal,
 ): Promise<T> {
-    // Many runs may be waited for with one signal.
-    if (signal !== undefined) setMaxListeners(0, signal);
     cluster.watched += 1;
     try {
         for (let pauseMs = 0; ; pauseMs = Math.min(pauseMs * PAUSE_MS.growth || PAUSE_MS.first, PAUSE_MS.longest)) {

@@ -79,7 +79,7 @@ export class Time {
     #turn(): void {
         for (const { look } of [...this.#watchers]) look();
         if (this.work() || this.#watchers.size + this.#sleepers.size === 0) return;
-        const next = Math.min(this.engine.due(), ...[...this.#sleepers].map(({ until }) => until));
+        const next = Math.min(this.engine.due(), ...this.#sleepers.values().map(({ until }) => until));
         if (next === Infinity) this.#stuck = setTimeout(this.#giveUp, PATIENCE_MS);
         else this.#skip(next);
     }

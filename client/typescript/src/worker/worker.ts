@@ -1,6 +1,6 @@
 /** A worker: leases jobs of several queues, has their functions called, and reports how they ended. */
 
-import { setMaxListeners } from "node:events";
+import { once } from "node:events";
 
 import { mayRepeat } from "../api.js";
 import type { Definition } from "../definition.js";
@@ -62,11 +62,8 @@ class Worker {
         this.#leases = new Leases(cluster.api, orders.leaseMs, orders.concurrency, orders.labels);
         this.#reports = new Reports(cluster.api, orders.leaseMs);
         this.#stop = AbortSignal.any([orders.stop, this.#failed.signal]);
-        setMaxListeners(0, this.#stop);
-        const names = [...new Set(orders.tasks.map(({ queue }) => queue))];
-        this.#queues = names.map((name) => {
-            return { name, tasks: orders.tasks.filter(({ queue }) => queue === name), busy: false, asking: false };
-        });
+        const byQueue = Map.groupBy(orders.tasks, ({ queue }) => queue);
+        this.#queues = Array.from(byQueue, ([name, tasks]) => ({ name, tasks, busy: false, asking: false }));
     }
 
     async run(): Promise<void> {
@@ -75,11 +72,7 @@ class Worker {
             this.#end(ended);
         });
         this.#wake();
-        if (!this.#stop.aborted) {
-            await new Promise((stopped) => {
-                this.#stop.addEventListener("abort", stopped, { once: true });
-            });
-        }
+        if (!this.#stop.aborted) await once(this.#stop, "abort");
         const cancelGrace = after(graceMs, () => {
             this.#reports.endGrace();
             for (const running of this.#running.values()) {
