@@ -103,7 +103,7 @@ fn mb_per_s(bytes: u64, took: Option<Duration>) -> f64 {
 
 fn write(path: &Path, bytes: u64, text: bool) -> std::io::Result<()> {
     let mut seed = [0; 32];
-    rand::Rng::fill(&mut rand::rng(), &mut seed);
+    rand::RngExt::fill(&mut rand::rng(), &mut seed);
     let mut noise = blake3::Hasher::new().update(&seed).finalize_xof();
     let (mut file, mut part, mut left) = (BufWriter::new(std::fs::File::create(path)?), vec![0; PART_BYTES], bytes);
     while left > 0 {

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bravo_api::proto;
+use bravo_model::raw::Raw;
 use bytes::Bytes;
 use serde::Serialize;
-use serde_json::value::{RawValue, to_raw_value};
 
 use crate::client::Repeat;
 use crate::net::Link;
@@ -69,14 +69,14 @@ impl NewWorkflow {
 }
 
 fn with_attribute(metadata: &[u8], name: &str, value: &impl Serialize) -> Result<Bytes, Error> {
-    fn members(text: &[u8]) -> serde_json::Result<BTreeMap<String, Box<RawValue>>> {
+    fn members(text: &[u8]) -> serde_json::Result<BTreeMap<String, Raw<String>>> {
         if text.is_empty() { Ok(BTreeMap::new()) } else { serde_json::from_slice(text) }
     }
     let made = || {
         let mut all = members(metadata)?;
         let mut attributes = members(all.get("attributes").map_or("", |text| text.get()).as_bytes())?;
-        attributes.insert(name.to_owned(), to_raw_value(value)?);
-        all.insert("attributes".to_owned(), to_raw_value(&attributes)?);
+        attributes.insert(name.to_owned(), Raw::of(value)?);
+        all.insert("attributes".to_owned(), Raw::of(&attributes)?);
         serde_json::to_vec(&all)
     };
     made().map(Bytes::from).map_err(|error| Error::Invalid(format!("attribute {name}: {error}")))

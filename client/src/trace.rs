@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use bravo_model::raw::Raw;
 use bytes::Bytes;
-use serde_json::value::{RawValue, to_raw_value};
 
 use crate::{JobContext, NewJob, NewWorkflow};
 
@@ -41,9 +41,9 @@ impl TraceContext {
     fn put_into(&self, metadata: &Bytes) -> Bytes {
         let with = || {
             let mut members = members(metadata)?;
-            members.insert("traceparent".into(), to_raw_value(&self.traceparent).ok()?);
+            members.insert("traceparent".into(), Raw::of(&self.traceparent).ok()?);
             match &self.tracestate {
-                Some(state) => members.insert("tracestate".into(), to_raw_value(state).ok()?),
+                Some(state) => members.insert("tracestate".into(), Raw::of(state).ok()?),
                 None => members.remove("tracestate"),
             };
             serde_json::to_vec(&members).ok()
@@ -52,7 +52,7 @@ impl TraceContext {
     }
 }
 
-fn members(metadata: &[u8]) -> Option<BTreeMap<String, Box<RawValue>>> {
+fn members(metadata: &[u8]) -> Option<BTreeMap<String, Raw<String>>> {
     if metadata.is_empty() { Some(BTreeMap::new()) } else { serde_json::from_slice(metadata).ok() }
 }
 

@@ -25,8 +25,7 @@ pub fn status(status: &str) {
 }
 
 fn notify(states: &[NotifyState<'_>]) {
-    // The environment stays as it is: changing it is not safe once there are threads.
-    if let Err(error) = sd_notify::notify(false, states) {
+    if let Err(error) = sd_notify::notify(states) {
         warn!(%error, "the service manager cannot be told");
     }
 }

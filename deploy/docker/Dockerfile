@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 # From the root of the repository: docker build -f deploy/docker/Dockerfile -t bravo .
 # With binaries that are there already, deploy/docker/make.sh gives the folder `files`, and nothing is built.
-FROM rust:1.91-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 RUN apt-get update && apt-get install --yes --no-install-recommends busybox-static ca-certificates python3 python3-venv
 COPY . .

@@ -40,10 +40,10 @@ fn shared(job: &NewJob) -> impl PartialEq + Serialize {
 }
 
 /// Appends the number of the jobs, and each one.
-pub(crate) fn append(buffer: &mut Vec<u8>, jobs: &[NewJob]) -> postcard::Result<()> {
+pub(crate) fn append(buffer: &mut Vec<u8>, jobs: &[NewJob]) -> Result<(), encoding::Error> {
     encoding::append(buffer, &jobs.len())?;
     for run in jobs.chunk_by(|one, next| shared(one) == shared(next)) {
-        let left_out = postcard::serialize_with_flavor(&shared(&run[0]), postcard::ser_flavors::Size::default())?;
+        let left_out = postcard::serialized_size(&shared(&run[0]))?;
         for (place, job) in run.iter().enumerate() {
             let item = if place > 0 && left_out <= LEFT_OUT_MAX * job.payload.bytes.len() {
                 let unique_key = job.unique_key.as_deref().map(Cow::Borrowed);
@@ -124,7 +124,7 @@ mod tests {
         let first = job("1234567890", "{}");
         let second = NewJob { unique_key: Some("u".into()), eta: Some(Eta { p50_ms: 5, p95_ms: 6 }), ..first.clone() };
         let alike = b"\x01\x01\x0a1234567890\x01\x01u\x01\x05\x06";
-        let bytes = [&[2, 0][..], &postcard::to_stdvec(&first).unwrap(), alike].concat();
+        let bytes = [&[2, 0][..], &postcard::to_vec(&first).unwrap(), alike].concat();
         assert_eq!(encoded(&[first, second]), bytes);
         assert!((0..bytes.len()).all(|end| decode(&bytes[..end]).is_none()));
         assert_eq!(decode(&[&bytes[..], &[0]].concat()), None);

@@ -312,14 +312,14 @@ mod tests {
         let chunk = Chunk { hash: [7; 32], bytes: 5 };
         let part = Part { chunk, shards: None };
         let inline = Bytes::from_static(b"abc");
-        let old = postcard::to_allocvec(&Old::Inline(inline.clone())).unwrap();
+        let old = postcard::to_vec(&Old::Inline(inline.clone())).unwrap();
         assert_eq!(postcard::from_bytes::<Content>(&old).unwrap(), Content::Inline(inline));
-        let old = postcard::to_allocvec(&Old::Chunks(vec![chunk])).unwrap();
+        let old = postcard::to_vec(&Old::Chunks(vec![chunk])).unwrap();
         assert_eq!(postcard::from_bytes::<Content>(&old).unwrap(), Content::Chunks(vec![chunk]));
-        assert_eq!(postcard::to_allocvec(&Content::of(vec![part])).unwrap(), old, "older nodes read it");
+        assert_eq!(postcard::to_vec(&Content::of(vec![part])).unwrap(), old, "older nodes read it");
         let shards = Shards { form_bytes: 9, hashes: [[1; 32]; SHARDS] };
         let coded = Content::of(vec![Part { chunk, shards: Some(shards) }, part]);
-        let bytes = postcard::to_allocvec(&coded).unwrap();
+        let bytes = postcard::to_vec(&coded).unwrap();
         assert_eq!(postcard::from_bytes::<Content>(&bytes).unwrap(), coded);
     }
 

@@ -1,35 +1,13 @@
 //! Postcard into a buffer that is there already.
 
-use postcard::ser_flavors::Flavor;
+use std::convert::Infallible;
+
 use serde::Serialize;
 
-/// Appends the bytes that `postcard::to_stdvec` gives.
-pub(crate) fn append(buffer: &mut Vec<u8>, value: &impl Serialize) -> postcard::Result<()> {
-    postcard::serialize_with_flavor(value, Appending(buffer))
-}
+/// A value refused to be encoded.
+pub(crate) type Error = postcard::SerializerError<Infallible, Infallible>;
 
-struct Appending<'a>(&'a mut Vec<u8>);
-
-impl Flavor for Appending<'_> {
-    type Output = ();
-
-    /// Most numbers take one byte, for which postcard's own buffers call `memcpy`.
-    #[inline(always)]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        match bytes {
-            [byte] => self.0.push(*byte),
-            _ => self.0.extend_from_slice(bytes),
-        }
-        Ok(())
-    }
-
-    #[inline(always)]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
-    }
+/// Appends the bytes that `postcard::to_vec` gives. `postcard::to_extend` would copy a payload byte by byte.
+pub(crate) fn append(buffer: &mut Vec<u8>, value: &impl Serialize) -> Result<(), Error> {
+    postcard::serialize_with_flavor(value, buffer)
 }

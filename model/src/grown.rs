@@ -110,12 +110,12 @@ mod tests {
             first: u64,
             later: Later<Vec<u8>>,
         }
-        let old = postcard::to_allocvec(&(7u64,)).unwrap();
+        let old = postcard::to_vec(&(7u64,)).unwrap();
         let read: Now = postcard::from_bytes(&old).unwrap();
         assert_eq!(read, Now { first: 7, later: Later::default() });
-        assert_eq!(postcard::to_allocvec(&read).unwrap(), old);
+        assert_eq!(postcard::to_vec(&read).unwrap(), old);
         let grown = Now { first: 7, later: Later(vec![1, 2]) };
-        assert_eq!(postcard::from_bytes::<Now>(&postcard::to_allocvec(&grown).unwrap()).unwrap(), grown);
+        assert_eq!(postcard::from_bytes::<Now>(&postcard::to_vec(&grown).unwrap()).unwrap(), grown);
     }
 
     type Old = (u64, String);
@@ -127,18 +127,18 @@ mod tests {
 
     #[test]
     fn old_bytes_are_read_and_written_while_nothing_is_new() {
-        let bytes = postcard::to_allocvec(&old()).unwrap();
+        let bytes = postcard::to_vec(&old()).unwrap();
         let read: New = postcard::from_bytes(&bytes).unwrap();
         assert_eq!(read, New::from(old()));
-        assert_eq!(postcard::to_allocvec(&read).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&read).unwrap(), bytes);
     }
 
     #[test]
     fn what_is_new_comes_back_and_a_cut_or_unknown_rest_is_refused() {
         let grown = New { first: old(), new: (300, Some(true)) };
-        let bytes = postcard::to_allocvec(&grown).unwrap();
+        let bytes = postcard::to_vec(&grown).unwrap();
         assert_eq!(postcard::from_bytes::<New>(&bytes).unwrap(), grown);
-        let first = postcard::to_allocvec(&old()).unwrap().len();
+        let first = postcard::to_vec(&old()).unwrap().len();
         for end in first + 1..bytes.len() {
             assert!(postcard::from_bytes::<New>(&bytes[..end]).is_err(), "cut at {end}");
         }

@@ -35,7 +35,7 @@ pub(crate) fn decode(row: &Value, recent: &mut Recent) -> Option<Box<Job>> {
 pub(crate) fn encode(job: &Job, scratch: &mut Vec<u8>) -> Value {
     scratch.clear();
     job.write(scratch);
-    debug_assert_eq!(postcard::to_stdvec(job).ok().as_ref(), Some(&*scratch));
+    debug_assert_eq!(postcard::to_vec(job).ok().as_ref(), Some(&*scratch));
     Value::copy_from_slice(scratch)
 }
 
@@ -273,7 +273,7 @@ mod tests {
                 ..Job::new(name(&text), 9)
             };
             let row = encode(&job, &mut Vec::new());
-            assert_eq!(row, postcard::to_stdvec(&job).unwrap());
+            assert_eq!(row, postcard::to_vec(&job).unwrap());
             assert_eq!(decode(&row, recent), Some(job.into()));
         }
     }

@@ -51,6 +51,7 @@ pub mod placement;
 pub mod planted;
 pub mod queue;
 pub mod quota;
+pub mod raw;
 pub mod reply;
 pub mod restore;
 pub mod row;

@@ -6,10 +6,10 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use serde_json::value::RawValue;
 
 use crate::finish::with_members;
 use crate::limits;
+use crate::raw::Raw;
 use crate::table::{self, H16};
 
 /// What those are indexed by that have more values than [`limits::ATTRIBUTES_INDEXED_MAX`]: every search looks at them.
@@ -17,7 +17,7 @@ pub(crate) const OF_TOO_MANY: H16 = [0; 16];
 /// The members that carry a trace's context, and the most bytes of JSON that are handed on of each.
 const CONTEXT: [(&str, usize); 2] = [("traceparent", 128), ("tracestate", 514)];
 
-type Members<'a> = BTreeMap<Cow<'a, str>, &'a RawValue>;
+type Members<'a> = BTreeMap<Cow<'a, str>, Raw<&'a str>>;
 
 /// The members of an object; of two with one name the last. Anything else has none.
 fn members(text: &[u8]) -> Members<'_> {
@@ -43,20 +43,20 @@ fn attributes(metadata: &[u8]) -> Members<'_> {
 }
 
 /// The value of an attribute.
-pub(crate) fn attribute<'a>(metadata: &'a [u8], name: &str) -> Option<&'a RawValue> {
+pub(crate) fn attribute<'a>(metadata: &'a [u8], name: &str) -> Option<Raw<&'a str>> {
     attributes(metadata).get(name).copied()
 }
 
 /// The value at a path of names.
-pub(crate) fn at<'a>(metadata: &'a [u8], path: &[String]) -> Option<&'a RawValue> {
+pub(crate) fn at<'a>(metadata: &'a [u8], path: &[String]) -> Option<Raw<&'a str>> {
     let (first, rest) = path.split_first()?;
     let member = |text: &'a [u8], name: &String| members(text).get(name.as_str()).copied();
     rest.iter().try_fold(member(metadata, first)?, |value, name| member(value.get().as_bytes(), name))
 }
 
 /// What a value is compared by: a string's text, a number or boolean as it was written, and those of a list's items.
-pub(crate) fn texts(value: &RawValue) -> Vec<Cow<'_, str>> {
-    fn text(value: &RawValue) -> Option<Cow<'_, str>> {
+pub(crate) fn texts(value: Raw<&str>) -> Vec<Cow<'_, str>> {
+    fn text(value: Raw<&str>) -> Option<Cow<'_, str>> {
         match value.get().as_bytes().first()? {
             b'"' => serde_json::from_str::<String>(value.get()).ok().map(Cow::Owned),
             b'{' | b'[' | b'n' => None,
@@ -66,7 +66,7 @@ pub(crate) fn texts(value: &RawValue) -> Vec<Cow<'_, str>> {
     if !value.get().starts_with('[') {
         return text(value).into_iter().collect();
     }
-    serde_json::from_str::<Vec<&RawValue>>(value.get()).unwrap_or_default().into_iter().filter_map(text).collect()
+    serde_json::from_str::<Vec<Raw<&str>>>(value.get()).unwrap_or_default().into_iter().filter_map(text).collect()
 }
 
 /// What stands for one value of an attribute in an index.

@@ -45,7 +45,7 @@ impl Past {
         let ticks: Vec<u32> = (first..count).map(|tick| (until(tick + 1) - until(tick)) as u32).collect();
         let mut older = ticks.len().saturating_sub(TICKS_MAX);
         older -= older % ROLLUP_TICKS as usize;
-        let roll_ups = ticks[..older].chunks_exact(ROLLUP_TICKS as usize);
+        let roll_ups = ticks[..older].as_chunks::<{ ROLLUP_TICKS as usize }>().0.iter();
         let older_sums = roll_ups.map(|of| of.iter().fold(0, |sum: u32, n| sum.saturating_add(*n))).collect();
         let (jobs, work) = trace.counts.iter().zip(&trace.services).fold((0.0, 0.0), |(jobs, work), (n, service)| {
             service.map_or((jobs, work), |service| (jobs + n, work + n * service))

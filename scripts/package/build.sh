@@ -3,7 +3,7 @@
 # with that version of the C library and with later ones, whichever this machine has: zig links them, which comes from PyPI.
 # The same commit, version of Rust and file of train.sh give the same bytes, wherever and whenever: twice.sh checks it.
 set -euo pipefail
-tools="cargo-zigbuild==0.24.1 ziglang==0.17.1"
+tools="cargo-zigbuild==0.25.1 ziglang==0.17.1"
 venv=$1/zig
 if [ "$(cat "$venv/tools" 2> /dev/null)" != "$tools" ]; then
     python3 -m venv --clear "$venv"
@@ -39,11 +39,12 @@ export CARGO_ENCODED_RUSTFLAGS CFLAGS CC_SHELL_ESCAPED_FLAGS=1
 # mimalloc has the time at which it was compiled. That of the commit would not do: cargo compiles nothing again for another one.
 export SOURCE_DATE_EPOCH=0
 
-cargo zigbuild --profile dist --locked -p bravo-daemon -p bravo-client --bins --target "$triple.$3" "${options[@]}" >&2
+cargo zigbuild --profile dist --locked --ignore-rust-version -p bravo-daemon -p bravo-client --bins --target "$triple.$3" \
+    "${options[@]}" >&2
 
 # rustc passes over counts of unknown names without a word.
 if [ -n "$pgo" ]; then
-    library=$(find "$1/$triple/dist/deps" -name 'libbravo_daemon-*.rlib' -printf '%T@ %p\n' | sort -n | tail -n 1 | cut -d ' ' -f 2-)
+    library=$(find "$1/$triple/dist" -name 'libbravo_daemon-*.rlib' -printf '%T@ %p\n' | sort -n | tail -n 1 | cut -d ' ' -f 2-)
     unit=$(ar t "$library" | grep -o -m 1 'bravo_daemon\.[0-9a-f]*-cgu')
     grep -qaF "$unit" "$pgo" || { echo "$pgo is of another version, Rust or kind of machine: run train.sh again" >&2; exit 1; }
 fi

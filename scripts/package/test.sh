@@ -34,7 +34,7 @@ takes() {
     kinds+=("$kind")
 }
 takes archives ip
-takes npm ip npm
+if scripts/has-node.sh "the npm package"; then takes npm ip; fi
 takes python-wheel ip python3
 if [ "$(id -u)" = 0 ]; then
     takes debian dh fakeroot help2man mmdebstrap podman runc

@@ -11,11 +11,10 @@ profdata=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
 if [ ! -x "$profdata" ]; then
     llvm=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
     profdata=$target/llvm-$llvm/bin/llvm-profdata
-    if [ ! -x "$profdata" ] && ! command -v micromamba > /dev/null; then
-        echo "a profile needs \`rustup component add llvm-tools\`, or micromamba" >&2
+    if [ ! -x "$profdata" ] && ! micromamba create --yes --quiet --prefix "$target/llvm-$llvm" --channel conda-forge "llvm-tools=$llvm"; then
+        echo "a profile needs \`rustup component add llvm-tools\`, or micromamba and LLVM $llvm at conda-forge" >&2
         exit 3
     fi
-    [ -x "$profdata" ] || micromamba create --yes --quiet --prefix "$target/llvm-$llvm" --channel conda-forge "llvm-tools=$llvm"
 fi
 
 # Counts go by the names of functions, which have a hash of cargo's profile, features and target: these must be those of build.sh.

@@ -143,7 +143,7 @@ impl Life {
 
     /// The record of entry `n`, counted from 0.
     fn record(&self, n: usize) -> Record {
-        let data = postcard::to_stdvec(&self.entries[n]).unwrap().into();
+        let data = postcard::to_vec(&self.entries[n]).unwrap().into();
         Record { term: 1, index: n as u64 + 1, data }
     }
 }

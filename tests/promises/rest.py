@@ -121,7 +121,7 @@ class _Comparison:
         if "items" in old and "items" in new:
             yield from self._schema(f"{place}[]", old["items"], new["items"], sent=sent)
         for kind in ("anyOf", "oneOf", "allOf"):
-            for before, after in zip(old.get(kind, []), new.get(kind, []), strict=False):
+            for before, after in zip(_choices(old, kind), _choices(new, kind), strict=False):
                 yield from self._schema(place, before, after, sent=sent)
 
 
@@ -131,7 +131,13 @@ def _resolved(schema: Schema, document: dict[str, Any]) -> Schema:
         for part in schema["$ref"].removeprefix("#/").split("/"):
             found = found[part.replace("~1", "/")]
         schema = found
-    return schema
+    only = schema.get("oneOf", [])
+    return _resolved(only[0], document) if len(only) == 1 else schema
+
+
+def _choices(schema: Schema, kind: str) -> list[Schema]:
+    """Null comes last: where it stands means nothing."""
+    return sorted(schema.get(kind, []), key=lambda choice: choice.get("type") == "null")
 
 
 def _takes(wider: set[str], narrower: set[str], *, may_grow: bool) -> bool:

@@ -12,6 +12,8 @@ git ls-files -z --cached --others --exclude-standard | tar --create --null --fil
 rm -r "$work"/client/{src/bin,examples/agents,examples/overload,tests}
 git archive "$commit" client/src/bin client/examples client/tests | tar --extract --directory "$work"
 cd "$work"
+# Users' programs choose their own rand. These get the library's, in which the trait has another name.
+grep --recursive --files-with-matches 'rand::Rng\b' client/{src/bin,examples} | xargs sed --in-place 's/rand::Rng\b/&Ext/'
 # Under another version, or cargo would take the copy's crates for those of the checkout, and build these again next time.
 sed --in-place 's/^version = "\(.*\)"$/version = "\1+copy"/' Cargo.toml
 # The client's targets by name, in the whole workspace: then the dependencies are those that clippy has checked already.

@@ -47,9 +47,9 @@ fn a_relay_within_a_relay_is_refused_before_it_overflows_the_stack() {
 #[test]
 fn a_small_backup_cannot_ask_for_gigabytes_with_empty_rows() {
     let check = |rows: usize| {
-        let plain = [postcard::to_stdvec(&rows).unwrap(), vec![0; 2 * rows]].concat();
-        let head = postcard::to_stdvec(&(0u8, [1u8; 16], "cluster", 1u16, 0u64, 3u32)).unwrap();
-        let rows = postcard::to_stdvec(&(1u8, 1u32, zstd::bulk::compress(&plain, 1).unwrap())).unwrap();
+        let plain = [postcard::to_vec(&rows).unwrap(), vec![0; 2 * rows]].concat();
+        let head = postcard::to_vec(&(0u8, [1u8; 16], "cluster", 1u16, 0u64, 3u32)).unwrap();
+        let rows = postcard::to_vec(&(1u8, 1u32, zstd::bulk::compress(&plain, 1).unwrap())).unwrap();
         check_bytes(&targets::backup::sealed(&[head, rows, vec![3]]), 1).map_err(|refusal| refusal.detail)
     };
     assert!(check(1 << 20).is_ok(), "as many as a node may write");

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use bravo_model::raw::Raw;
 use bravo_model::{Name, Payload};
 use bytes::Bytes;
-use serde_json::value::RawValue;
 
 use crate::{Code, Refusal, limits, proto};
 
@@ -100,7 +100,7 @@ impl At {
 
     /// JSON text; what it is without the space around it.
     pub(crate) fn json<'a>(self, field: &str, text: &'a [u8]) -> Result<&'a str, Refusal> {
-        let raw: &RawValue = serde_json::from_slice(text).map_err(|error| self.invalid(field, error))?;
+        let raw: Raw<&str> = serde_json::from_slice(text).map_err(|error| self.invalid(field, error))?;
         Ok(raw.get())
     }
 

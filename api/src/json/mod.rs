@@ -102,8 +102,8 @@ pub use workflows::{
 
 use std::collections::BTreeMap;
 
+use bravo_model::raw::Raw;
 use serde::de::DeserializeOwned;
-use serde_json::value::RawValue;
 
 use crate::{Code, Refusal};
 
@@ -116,7 +116,7 @@ pub trait Put: DeserializeOwned {
 /// Reads the body of a `PUT`.
 pub fn parse_put<T: Put>(body: &[u8]) -> Result<T, Refusal> {
     parse(body).or_else(|refusal| {
-        let Ok(mut members) = serde_json::from_slice::<BTreeMap<String, &RawValue>>(body) else { return Err(refusal) };
+        let Ok(mut members) = serde_json::from_slice::<BTreeMap<String, Raw<&str>>>(body) else { return Err(refusal) };
         let given = members.len();
         members.retain(|name, _| !T::TOLD.contains(&name.as_str()));
         if members.len() == given {

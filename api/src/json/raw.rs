@@ -4,11 +4,11 @@ use std::cell::Cell;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bravo_model::raw::Raw;
 use bytes::Bytes;
 use serde::de::{self, IgnoredAny, SeqAccess, Visitor};
 use serde::ser::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::value::RawValue;
 
 use crate::{limits, proto};
 
@@ -89,15 +89,14 @@ fn few<'de, T: Deserialize<'de>, A: SeqAccess<'de>>(list: &mut A) -> Result<Vec<
 impl Serialize for RawJson {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Scanned once more, not copied: a daemon's broken row must not break the whole answer's syntax.
-        let raw: &RawValue = serde_json::from_slice(&self.0).map_err(S::Error::custom)?;
+        let raw: Raw<&str> = serde_json::from_slice(&self.0).map_err(S::Error::custom)?;
         raw.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for RawJson {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let raw = Box::<RawValue>::deserialize(deserializer)?;
-        Ok(Self(Box::<str>::from(raw).into_boxed_bytes().into_vec().into()))
+        Ok(Self(Raw::<String>::deserialize(deserializer)?.into_string().into()))
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use bravo_model::raw::Raw;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 use utoipa::{IntoParams, ToSchema};
 
 use super::Put;
@@ -92,7 +92,7 @@ pub fn target_text(target: &Target) -> Result<Bytes, Refusal> {
         Target::Workflow(workflow) => serde_json::to_vec(&StartWorkflowBody::from(workflow.clone())),
     };
     let text = body.and_then(|body| {
-        let mut fields: BTreeMap<&str, &RawValue> = serde_json::from_slice(&body)?;
+        let mut fields: BTreeMap<&str, Raw<&str>> = serde_json::from_slice(&body)?;
         fields.retain(|_, value| value.get() != "null");
         serde_json::to_vec(&fields)
     });

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use bravo_model::raw::Raw;
 use bytes::Bytes;
 use serde_json::Value;
-use serde_json::value::RawValue;
 
 /// Digits that a number keeps whoever reads it.
 const DIGITS_SAFE: usize = 15;
@@ -17,17 +17,17 @@ pub fn written(filled: &Value, given: &[&[u8]]) -> Bytes {
     if !given.iter().any(is_long) {
         return filled.to_string().into();
     }
-    let given: Vec<&RawValue> = given.iter().filter_map(|text| serde_json::from_slice(text).ok()).collect();
+    let given: Vec<Raw<&str>> = given.iter().filter_map(|text| serde_json::from_slice(text).ok()).collect();
     let mut text = String::new();
     write(filled, &given, &mut text);
     text.into()
 }
 
-fn write(filled: &Value, given: &[&RawValue], text: &mut String) {
+fn write(filled: &Value, given: &[Raw<&str>], text: &mut String) {
     match filled {
         Value::Object(members) => {
             let given =
-                given.iter().filter_map(|given| serde_json::from_str::<BTreeMap<String, &RawValue>>(given.get()).ok());
+                given.iter().filter_map(|given| serde_json::from_str::<BTreeMap<String, Raw<&str>>>(given.get()).ok());
             let given: Vec<_> = given.collect();
             text.push('{');
             for (place, (name, member)) in members.iter().enumerate() {
@@ -39,7 +39,7 @@ fn write(filled: &Value, given: &[&RawValue], text: &mut String) {
             text.push('}');
         }
         Value::Array(items) => {
-            let given = given.iter().filter_map(|given| serde_json::from_str::<Vec<&RawValue>>(given.get()).ok());
+            let given = given.iter().filter_map(|given| serde_json::from_str::<Vec<Raw<&str>>>(given.get()).ok());
             let given: Vec<_> = given.collect();
             text.push('[');
             for (place, item) in items.iter().enumerate() {

@@ -4,13 +4,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use bravo_model::raw::Raw;
 use bravo_model::workflow::check::{self, Wrong};
 use bravo_model::workflow::expression;
 use bravo_model::workflow::{Action, Compensate, NewTask, Plan, TemplateRef, Workers};
 use bravo_model::{Name, limits};
 use bytes::Bytes;
 use serde_json::Value;
-use serde_json::value::RawValue;
 
 use crate::json::{Objects, RawJson, SubWorkflowBody, TaskBody};
 use crate::problem::FieldError;
@@ -33,7 +33,7 @@ const UNKNOWN_MAX: usize = 10;
 
 /// An object without one of its members.
 fn without(object: &[u8], member: &str) -> Option<Vec<u8>> {
-    let mut members: BTreeMap<Cow<'_, str>, &RawValue> = serde_json::from_slice(object).ok()?;
+    let mut members: BTreeMap<Cow<'_, str>, Raw<&str>> = serde_json::from_slice(object).ok()?;
     members.remove(member)?;
     serde_json::to_vec(&members).ok()
 }

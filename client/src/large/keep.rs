@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use bravo_api::large::{Kept, signals_folder};
 use bravo_api::{DEFAULT_PROJECT, limits, proto};
+use bravo_model::raw::Raw;
 use bytes::Bytes;
-use serde_json::value::RawValue;
 
 use crate::{Client, Error, JobContext, NewJob};
 
@@ -37,7 +37,7 @@ impl Client {
     /// Keeps a value as an artifact, and gives its name.
     async fn name(&self, project: &str, path: String, data: Bytes, json: bool) -> Result<Bytes, Error> {
         // The artifact takes any bytes, and the node would have refused these.
-        if json && let Err(error) = serde_json::from_slice::<&RawValue>(&data) {
+        if json && let Err(error) = serde_json::from_slice::<Raw<&str>>(&data) {
             let detail = format!("payload: not JSON: {error}");
             return Err(Error::Refused(crate::Refusal::new(crate::Code::InvalidArgument, detail)));
         }
@@ -78,7 +78,7 @@ impl Client {
             return Ok(text);
         }
         let project = or_default(project);
-        let members = serde_json::from_slice::<BTreeMap<String, &RawValue>>(&text).unwrap_or_default();
+        let members = serde_json::from_slice::<BTreeMap<String, Raw<&str>>>(&text).unwrap_or_default();
         let Some(largest) = largest(&members, text.len()) else {
             return self.name(project, path_in(folder, &text), text.clone(), true).await;
         };
@@ -121,7 +121,7 @@ impl Client {
 }
 
 /// The members that have to go from an object of so many bytes; none if they are too many.
-fn largest<'a>(members: &'a BTreeMap<String, &RawValue>, mut bytes: usize) -> Option<Vec<&'a str>> {
+fn largest<'a>(members: &'a BTreeMap<String, Raw<&str>>, mut bytes: usize) -> Option<Vec<&'a str>> {
     let mut sorted: Vec<_> = members.iter().map(|(name, value)| (Reverse(value.get().len()), name.as_str())).collect();
     sorted.sort_unstable();
     let mut largest = Vec::new();

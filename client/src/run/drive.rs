@@ -186,7 +186,7 @@ impl Inner {
         let (waits, has_signal, patience, time, timeout) = {
             let state = self.state.lock();
             let patience = if state.has_strangers() { PATIENCE_SHORT } else { PATIENCE };
-            let patience = Some(patience).filter(|_| !state.computes());
+            let patience = (!state.computes()).then_some(patience);
             (
                 !state.waits_for_nothing(),
                 state.waits_for_signal(),

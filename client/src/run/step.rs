@@ -8,7 +8,7 @@ use bravo_api::proto;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use proto::journal_entry::What;
-use rand::Rng;
+use rand::RngExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use bravo_api::large::{Kept, named_signal};
 use bravo_api::proto;
+use bravo_model::raw::Raw;
 use bytes::Bytes;
 use proto::journal_entry::What;
 use serde::de::DeserializeOwned;
 use serde::de::value::{Error as Unreadable, SeqDeserializer};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 
 use super::RunContext;
 use super::inner::Inner;
@@ -93,7 +93,7 @@ impl Inner {
     /// The same for a workflow, whose entry has the result of each task by the task's id.
     pub(super) async fn results<T: DeserializeOwned>(&self, entry: proto::JournalEntry) -> Result<T, Failure> {
         let key = entry.key.clone();
-        let mut results: BTreeMap<String, Box<RawValue>> = self.value(entry).await?;
+        let mut results: BTreeMap<String, Raw<String>> = self.value(entry).await?;
         for result in results.values_mut() {
             let load = || async {
                 let mut text = Bytes::from(result.get().to_owned());

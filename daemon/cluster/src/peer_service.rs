@@ -12,7 +12,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt, StreamExt};
-use openraft::raft::StreamAppendError;
 use quinn::RecvStream;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -93,15 +92,8 @@ impl Service for PeerService {
             let Some(group) = self.group(id) else {
                 return ControlAnswer::Unavailable("the group does not run here yet".into());
             };
-            let votes = match &call {
-                Control::Vote(_, request) | Control::PreVote(_, request) => !request.leadership_transfer,
-                _ => false,
-            };
-            if votes && group.may_owe_a_lease() {
-                return ControlAnswer::Unavailable("the node was started a moment ago".into());
-            }
             let answer = match call {
-                Control::Vote(_, request) => group.raft.vote(request.into()).await.map(|response| {
+                Control::Vote(_, request) => group.raft.vote(request.taken_at(group.vote())).await.map(|response| {
                     if response.vote_granted {
                         group.replica.hear();
                     }
@@ -109,7 +101,7 @@ impl Service for PeerService {
                 }),
                 Control::PreVote(_, request) => group
                     .raft
-                    .pre_vote(request.into())
+                    .pre_vote(request.taken_at(group.vote()))
                     .await
                     .map(|response| ControlAnswer::Vote(response.into(), group.replica.condition())),
                 Control::Heartbeat(_, request, now) => heartbeat(group, request, now).await,
@@ -187,12 +179,8 @@ type RaftFailure = openraft::errors::RaftError<crate::raft_types::TypeConfig>;
 
 async fn heartbeat(group: &Group, request: AppendRequest, now: Time) -> Result<ControlAnswer, RaftFailure> {
     let (leader, committed) = (request.vote.candidate, committed(&request));
-    let request = alias::AppendRequest::from(request);
-    let prev = request.prev_log_id;
-    let last = request.entries.last().map(|entry| entry.log_id).or(prev);
-    let response = group.raft.append_entries(request).await?;
-    let result = response.into_stream_result(prev, last);
-    if !matches!(result, Err(StreamAppendError::HigherVote(_))) && !group.replica.is_leader() {
+    let result = group.raft.append_entries(request.into()).await?;
+    if !matches!(result, Err(alias::AppendError::HigherVote(_))) && !group.replica.is_leader() {
         group.replica.hear();
         group.replica.clock.follow(now);
         group.replica.hear_of(leader, committed, now);

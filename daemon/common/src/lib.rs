@@ -7,3 +7,4 @@ pub mod reload;
 pub mod tasks;
 pub mod telemetry;
 pub mod time;
+pub mod tls;

@@ -91,7 +91,7 @@ impl Files {
     }
 
     fn read(&self) -> anyhow::Result<ServerConfig> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(bravo_common::tls::provider());
         let config = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions()?;
         let config = match &self.client_ca {
             None => config.with_no_client_auth(),

@@ -27,7 +27,7 @@ impl Trust {
     pub(super) fn read(ca: &Path, lists: Option<&Path>) -> anyhow::Result<Self> {
         let lists = lists.map(|lists| read_lists_of(lists, ca)).transpose().context("tls.client_crl")?;
         let lists = lists.unwrap_or_default();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(bravo_common::tls::provider());
         let authority = |cert: CertificateDer<'static>| {
             let until = end_of(&cert).context("tls.client_ca")?;
             let mut root = RootCertStore::empty();

@@ -32,6 +32,26 @@ async fn deep_and_broken_json_is_refused() {
 }
 
 #[tokio::test]
+async fn json_that_nests_through_strings_ends_no_node_and_stays_text_in_a_payload() {
+    // serde_json reads a string under this name as JSON, and counts its depth anew.
+    let wrapped = |text: String| {
+        let inner = text.replace('\\', r"\u005c").replace('"', r"\u0022");
+        format!(r#"{}{{"$serde_json::private::RawValue":"{inner}"}}{}"#, "[".repeat(100), "]".repeat(100))
+    };
+    for levels in [2, 200] {
+        let text = (0..levels).fold("1".to_owned(), |text, _| wrapped(text));
+        for (of_workflow, of_task) in [("null", text.as_str()), (&text, r#""{{ input }}""#)] {
+            let task = format!(r#"{{"id":"a","queue":"nested","input":{of_task}}}"#);
+            let answer =
+                post("/api/v1/workflows", format!(r#"{{"name":"w","input":{of_workflow},"tasks":[{task}]}}"#)).await;
+            assert!(!answer.status.is_server_error(), "{}", answer.text);
+        }
+        let job = post("/api/v1/jobs", format!(r#"{{"queue":"nested","payload":{text}}}"#)).await.ok();
+        assert!(get(&format!("/api/v1/jobs/{}", job["jobs"][0]["id"].as_str().unwrap())).await.text.contains(&text));
+    }
+}
+
+#[tokio::test]
 async fn only_json_as_it_is_is_taken() {
     for headers in [("content-type", "text/plain"), ("content-encoding", "deflate")] {
         let refused = call_at(nodes()[0], Method::POST, "/api/v1/jobs", &[headers], r#"{"queue":"q"}"#).await;

@@ -23,7 +23,8 @@ struct Line {
 fn recover(data: &Path, more: &[&str]) {
     let line = ["recover", "--data-dir", data.to_str().unwrap()];
     let options = Line::parse_from(line.iter().chain(more)).options;
-    std::thread::spawn(|| recover::recover(options)).join().unwrap().unwrap();
+    let status = std::thread::spawn(|| recover::recover(options)).join().unwrap().unwrap();
+    assert_eq!(status, std::process::ExitCode::SUCCESS);
 }
 
 async fn get(at: SocketAddr, path: &str) -> Value {

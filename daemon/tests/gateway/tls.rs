@@ -60,7 +60,7 @@ fn client(dir: &Path, name: &str, roles: &[&str]) -> Files {
 fn config(dir: &Path, identity: Option<&Files>) -> rustls::ClientConfig {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(dir.join("client-ca.pem")).unwrap()).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(bravo_common::tls::provider());
     let config = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let config = config.with_root_certificates(roots);
     match identity {

@@ -16,6 +16,7 @@ pub(crate) use field::{Number, Subject, Text};
 use serde::{Deserialize, Serialize};
 
 use crate::code::Refusal;
+use crate::raw::Raw;
 use crate::{Time, metadata};
 
 /// What is searched for.
@@ -202,7 +203,7 @@ impl Test {
         self.for_texts()
     }
 
-    fn passes_json(&self, value: Option<&serde_json::value::RawValue>) -> bool {
+    fn passes_json(&self, value: Option<Raw<&str>>) -> bool {
         match (self, value) {
             (_, None) => false,
             (Self::Exists, Some(value)) => value.get() != "null",

@@ -9,8 +9,8 @@ use crate::workflow::{Status, TaskRef};
 /// A table of a workflow's parts: SPEC, EDGE, EVENT, TASK, ITEM, OUTPUT, HELD, RUNNING, or a prefix of one.
 pub(crate) fn of_workflow(tag: u8, workflow: u64, parts: &[u32]) -> Key {
     let mut bytes = [0; 8];
-    for (place, part) in bytes.chunks_exact_mut(4).zip(parts) {
-        place.copy_from_slice(&part.to_be_bytes());
+    for (place, part) in bytes.as_chunks_mut().0.iter_mut().zip(parts) {
+        *place = part.to_be_bytes();
     }
     key(tag, &[&workflow.to_be_bytes(), &bytes[..parts.len().min(2) * 4]])
 }

@@ -85,7 +85,7 @@ impl World {
     pub(crate) fn skip_seqs(&mut self, seqs: u64) {
         let mut meta: Meta = row::read(&self.rows, &table::meta()).expect("it is there");
         meta.last_seq += seqs;
-        self.rows.insert(table::meta(), postcard::to_allocvec(&meta).expect("encoded").into());
+        self.rows.insert(table::meta(), postcard::to_vec(&meta).expect("encoded").into());
     }
 
     pub(crate) fn ask(&mut self, command: Command) -> Reply {

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
-use serde_json::value::RawValue;
 
 use crate::finish::with_members;
 use crate::limits;
+use crate::raw::Raw;
 
 /// The longest `tracestate` that is passed on, as the standard asks.
 const STATE_BYTES_MAX: usize = 512;
@@ -64,7 +64,7 @@ impl Context {
             return Self::parse_bytes(alone, None);
         }
         let Members { parent, state } = Members::of(metadata)?;
-        let text = |raw: &RawValue| serde_json::from_str::<String>(raw.get()).ok();
+        let text = |raw: Raw<&str>| serde_json::from_str::<String>(raw.get()).ok();
         Self::parse(&text(parent?)?, state.and_then(text).as_deref())
     }
 
@@ -104,8 +104,8 @@ fn hex(digits: [u8; 8]) -> Option<u32> {
 /// The two members of a JSON object. Of several with one name the last counts.
 #[derive(Default)]
 struct Members<'a> {
-    parent: Option<&'a RawValue>,
-    state: Option<&'a RawValue>,
+    parent: Option<Raw<&'a str>>,
+    state: Option<Raw<&'a str>>,
 }
 
 #[derive(Deserialize)]
@@ -128,7 +128,7 @@ impl<'a> Visitor<'a> for Members<'a> {
     }
 
     fn visit_map<A: MapAccess<'a>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some((Key(key), value)) = map.next_entry::<Key<'a>, &RawValue>()? {
+        while let Some((Key(key), value)) = map.next_entry::<Key<'a>, Raw<&str>>()? {
             match &*key {
                 "traceparent" => self.parent = Some(value),
                 "tracestate" => self.state = Some(value),

@@ -209,7 +209,7 @@ mod tests {
         for state in JobState::ALL {
             let name = |text| Name::parse("name", text).unwrap();
             let job = Job { seq: u64::MAX, state, queue: name("a-long-queue"), ..Job::new(name("p"), 4) };
-            let row = postcard::to_allocvec(&job).unwrap();
+            let row = postcard::to_vec(&job).unwrap();
             assert_eq!(is_job_over(&row.into()), state.is_final(), "{state:?}");
         }
         assert!(!is_job_over(&Value::from_static(b"\x05\xff")));

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 
 use super::{Order, Paging, search_workflows};
 use crate::filter::{Condition, Filter, Number, Text};
 use crate::job::JobState;
+use crate::raw::Raw;
 use crate::row;
 use crate::table::{self, tag};
 use crate::txn::Read;
@@ -145,7 +145,7 @@ pub fn item(rows: &impl Read, workflow: &Workflow, (place, spec): (u32, &NewTask
 /// The results of a task's items by their index, once they have become the task's own; none before.
 pub fn gathered(rows: &impl Read, seq: u64, place: u32) -> Vec<Bytes> {
     let list = rows.get(&table::of_task(tag::OUTPUT, TaskRef::whole(seq, place))).unwrap_or_default();
-    let results: Vec<&RawValue> = serde_json::from_slice(&list).unwrap_or_default();
+    let results: Vec<Raw<&str>> = serde_json::from_slice(&list).unwrap_or_default();
     results.into_iter().map(|result| list.slice_ref(result.get().as_bytes())).collect()
 }
 

@@ -1,7 +1,6 @@
 //! What comes of tasks, as far as that can be told before they begin: what a quota is held against.
 
 use bytes::Bytes;
-use postcard::ser_flavors::Size;
 
 use super::expression::{self, References, Scope};
 use super::{Action, NewTask};
@@ -20,8 +19,7 @@ pub fn jobs(tasks: &[NewTask], input: &Bytes) -> u64 {
 /// Bytes that the definitions of these tasks take, sub-workflows included.
 pub fn bytes<'a>(tasks: impl IntoIterator<Item = &'a NewTask>) -> u64 {
     // What has no size is never encoded either.
-    let size =
-        |task| postcard::serialize_with_flavor::<NewTask, _, _>(task, Size::default()).map_or(0, |size| size as u64);
+    let size = |task| postcard::serialized_size::<NewTask>(task).map_or(0, |size| size as u64);
     tasks.into_iter().map(size).fold(0, u64::saturating_add)
 }
 

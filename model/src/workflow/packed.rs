@@ -43,7 +43,7 @@ pub(crate) fn pack(rows: &(impl Read + ?Sized), seq: u64) -> Option<(Value, Vec<
             return None;
         }
     }
-    let packed = postcard::to_extend(&parts, vec![VERSION]).ok()?;
+    let packed = postcard::serialize_with_flavor(&parts, vec![VERSION]).ok()?;
     Some((packed.into(), keys))
 }
 

@@ -69,7 +69,7 @@ impl Flow {
         self.now += ms;
         let crowd = || (0..limits::SWEEP_MAX).map(|n| table::due(0, 0, &n.to_be_bytes()));
         self.rows.extend(crowd().map(|key| (key, Value::new())));
-        let overtaking = postcard::to_allocvec(&(Some(table::due(from, 0, &[]).as_slice()), 0, 0)).expect("encoded");
+        let overtaking = postcard::to_vec(&(Some(table::due(from, 0, &[]).as_slice()), 0, 0)).expect("encoded");
         self.rows.insert(Key::new(&[table::tag::OVERTAKING]), overtaking.into());
         self.ask(Command::Tick);
         crowd().for_each(|key| drop(self.rows.remove(&key)));

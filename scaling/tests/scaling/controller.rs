@@ -246,7 +246,7 @@ fn the_state_is_bounded_and_another_replica_goes_on_from_it() {
     for tick in 0..TICKS_MAX + 2000 {
         replicas = controller.tick(&seen(tick, draws.count(4.0), replicas)).replicas;
     }
-    let bytes = postcard::to_stdvec(controller.state()).unwrap();
+    let bytes = postcard::to_vec(controller.state()).unwrap();
     assert!(bytes.len() < 100_000, "{}", bytes.len());
     let state: State = postcard::from_bytes(&bytes).unwrap();
     assert_eq!(&state, controller.state());

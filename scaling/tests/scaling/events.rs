@@ -137,7 +137,7 @@ fn another_controller_goes_on_in_the_middle_of_an_event() {
     let mut controller = told(Settings::default(), &events);
     let run = simulate(&sale(3.0), &WORLD, 0.0, |seen, _| {
         if seen.t == 70.0 * 60.0 {
-            let bytes = postcard::to_stdvec(&(controller.state(), &controller.state().events)).unwrap();
+            let bytes = postcard::to_vec(&(controller.state(), &controller.state().events)).unwrap();
             let (mut state, beside): (State, _) = postcard::from_bytes(&bytes).unwrap();
             state.events = beside;
             controller = Controller::resume(controller.settings().clone(), state);

@@ -137,7 +137,7 @@ impl BlockCache for PageBlocks {
 }
 
 fn spend(has: &AtomicU64, cost: u64) -> bool {
-    has.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |has| has.checked_sub(cost)).is_ok()
+    has.try_update(Ordering::Relaxed, Ordering::Relaxed, |has| has.checked_sub(cost)).is_ok()
 }
 
 fn encode(id: PageId, page: &Page) -> (Vec<u8>, Box<[Edge]>) {

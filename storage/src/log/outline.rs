@@ -123,7 +123,7 @@ impl Outline {
     }
 
     fn encode(&self) -> io::Result<Vec<u8>> {
-        let mut bytes = postcard::to_extend(self, MAGIC.to_vec()).map_err(io::Error::other)?;
+        let mut bytes = postcard::serialize_with_flavor(self, MAGIC.to_vec()).map_err(io::Error::other)?;
         bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
         Ok(bytes)
     }

@@ -32,7 +32,7 @@ pub(super) struct List {
 
 impl List {
     pub(super) fn push(&mut self, member: &Record) -> io::Result<()> {
-        self.rows.push(&member.first, &postcard::to_stdvec(member).map_err(io::Error::other)?);
+        self.rows.push(&member.first, &postcard::to_vec(member).map_err(io::Error::other)?);
         self.members += 1;
         self.rows_of_members += member.rows;
         *self.files.entry(member.file).or_insert(0) += member.bytes;

@@ -245,7 +245,7 @@ fn pieces(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Vec<Pi
     if format::ending_hash(&header.bytes, end) != hash {
         return Err(damaged("checksum mismatch"));
     }
-    let unreadable = |error: postcard::Error| damaged(&error.to_string());
+    let unreadable = |error: format::IndexError| damaged(&error.to_string());
     let lines =
         format::read_index(header.version, &end[..(trailer.bytes - trailer.index) as usize]).map_err(unreadable)?;
     let mut sources = BTreeMap::new();

@@ -128,13 +128,13 @@ pub(super) fn ending<L: Borrow<Line>, I: Iterator<Item = io::Result<L>>>(
         if std::mem::replace(&mut is_over, true) {
             return Ok(None);
         }
-        let mut part = if end == at { postcard::to_stdvec(&count).map_err(io::Error::other)? } else { Vec::new() };
+        let mut part = if end == at { postcard::to_vec(&count).map_err(io::Error::other)? } else { Vec::new() };
         for line in lines.by_ref() {
             let line = line?;
             let (record, extra) = line.borrow();
-            postcard::to_io(record, &mut part).map_err(io::Error::other)?;
+            postcard::serialize_with_flavor(record, &mut part).map_err(io::Error::other)?;
             if version != VERSION_FLAT {
-                postcard::to_io(extra, &mut part).map_err(io::Error::other)?;
+                postcard::serialize_with_flavor(extra, &mut part).map_err(io::Error::other)?;
             }
             if part.len() >= INDEX_PART_BYTES {
                 hasher.update(&part);
@@ -154,8 +154,14 @@ pub(super) fn ending_hash(header: &[u8], end: &[u8]) -> [u8; HASH_BYTES] {
     *blake3::Hasher::new().update(header).update(end).finalize().as_bytes()
 }
 
+/// An index cannot be decoded.
+pub(super) type IndexError = postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>;
+
 /// The lines of an index of that version.
-pub(super) fn read_index(version: u32, index: &[u8]) -> postcard::Result<impl Iterator<Item = postcard::Result<Line>>> {
+pub(super) fn read_index(
+    version: u32,
+    index: &[u8],
+) -> Result<impl Iterator<Item = Result<Line, IndexError>>, IndexError> {
     let (count, mut rest) = postcard::take_from_bytes::<usize>(index)?;
     Ok((0..count).map(move |_| {
         let (record, extra): (Record, _);
@@ -195,7 +201,7 @@ mod tests {
         assert!(parts.len() > 2);
         let end = parts.concat();
         let (index, trailer) = end.split_at(end.len() - TRAILER_BYTES);
-        assert_eq!(index, postcard::to_stdvec(&Vec::from_iter(records())).unwrap());
+        assert_eq!(index, postcard::to_vec(&Vec::from_iter(records())).unwrap());
         let trailer = Trailer::parse(trailer, 100 + end.len() as u64, path).unwrap();
         assert_eq!((trailer.index, trailer.hash), (100, ending_hash(b"header", &end[..end.len() - HASH_BYTES])));
     }

@@ -230,7 +230,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
 

@@ -49,7 +49,7 @@ fn part(input: &mut Input<'_>) -> Vec<u8> {
     plain.extend(piece.repeat((input.number() as usize).min((4 << 20) / piece.len().max(1))));
     let mut packed = zstd::bulk::compress(&plain, 1).unwrap();
     input.damage(&mut packed);
-    postcard::to_stdvec(&(ROWS, group, packed)).unwrap()
+    postcard::to_vec(&(ROWS, group, packed)).unwrap()
 }
 
 fn scan(bytes: &[u8], piece_bytes: usize) -> (bool, MissingArtifacts) {

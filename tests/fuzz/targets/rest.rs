@@ -87,5 +87,5 @@ fn replicated(command: Command) {
 
 /// A replica that cannot read what its leader accepted would end.
 pub(super) fn stored<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) {
-    assert_eq!(postcard::from_bytes(&postcard::to_stdvec(&value).unwrap()), Ok(value));
+    assert_eq!(postcard::from_bytes(&postcard::to_vec(&value).unwrap()), Ok(value));
 }

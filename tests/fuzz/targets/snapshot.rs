@@ -122,7 +122,7 @@ fn make(input: &mut Input<'_>) -> Made {
             count => {
                 let members: Vec<_> = places.drain(..count).collect();
                 let mut list: Vec<_> =
-                    members.iter().flat_map(|place| row(&place.4, &postcard::to_stdvec(place).unwrap())).collect();
+                    members.iter().flat_map(|place| row(&place.4, &postcard::to_vec(place).unwrap())).collect();
                 is_honest &= !input.damage(&mut list);
                 bundle(&members, &list, &mut bytes)
             }
@@ -131,8 +131,8 @@ fn make(input: &mut Input<'_>) -> Made {
     // The first version has no index, and its hash covers all of the file.
     let (mut end, at, hashed) = match version {
         1 => (Vec::new(), rows.len(), bytes.clone()),
-        3.. => (postcard::to_stdvec(&lines).unwrap(), bytes.len(), header),
-        _ => (postcard::to_stdvec(&places).unwrap(), bytes.len(), header),
+        3.. => (postcard::to_vec(&lines).unwrap(), bytes.len(), header),
+        _ => (postcard::to_vec(&places).unwrap(), bytes.len(), header),
     };
     is_honest &= !input.damage(&mut end);
     let numbers = [at, bytes.len() + end.len()].map(|number| (number as u64).to_le_bytes());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bravo_common::config::Config;
 use bravo_model::rules;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use crate::faults::Fault;

@@ -14,7 +14,7 @@ use bravo_model::planted::Bug;
 use bravo_model::rules;
 use futures_util::future::join_all;
 use http::Method;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 

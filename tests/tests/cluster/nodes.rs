@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use bravo_cluster::protocol::GetDigest;
 use bravo_cluster::raft::group::Group;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 

@@ -28,7 +28,7 @@ fn noise(path: &Path, mib: usize) {
     let mut file = std::fs::File::create(path).unwrap();
     let mut part = vec![0; 1 << 20];
     for _ in 0..mib {
-        rand::Rng::fill(&mut rand::rng(), &mut part[..]);
+        rand::RngExt::fill(&mut rand::rng(), &mut part[..]);
         file.write_all(&part).unwrap();
     }
 }

@@ -42,7 +42,7 @@ fn peak_mib(procs: &Procs, node: usize) -> u64 {
 async fn back_up(folder: &Path) {
     let procs = Procs::start(Options { config: LITTLE_MEMORY.to_owned(), ..Options::default() }).await.unwrap();
     let mut noise = vec![0; MIB << 20];
-    rand::Rng::fill(&mut rand::rng(), &mut noise[..]);
+    rand::RngExt::fill(&mut rand::rng(), &mut noise[..]);
     std::fs::write(folder.join("large"), noise).unwrap();
     let lines = |count| (0..count).map(|n| format!("{n:0200}\n")).collect::<String>();
     done(&procs, 0, &["job", "enqueue", "--queue", "q", "--lines"], lines(JOBS)).await;

@@ -139,8 +139,8 @@ async fn a_cluster_that_is_restarted_goes_by_the_clocks_of_most_nodes() {
     enqueue(&procs, &recorder, "in-half-an-hour".into(), 1_800_000).await;
     // Whoever is elected first sets the time: most likely each node is once, and then its clock is an hour ahead.
     for ahead in [0, 1, 2, 0, 1, 2] {
-        for index in 0..3 {
-            procs.nodes[index].kill().unwrap();
+        for (index, node) in procs.nodes.iter_mut().enumerate() {
+            node.kill().unwrap();
             clocks.set(index, if index == ahead { "+3600" } else { "+0" });
         }
         procs.start_all().unwrap();

@@ -61,8 +61,8 @@ async fn a_minority_is_killed_in_turn_and_the_others_go_on() {
 async fn a_node_that_is_left_alone_sends_workers_to_another_one() {
     let mut procs = Procs::start(Options::default()).await.unwrap();
     let alone = procs.nodes[0].public;
-    for other in 1..3 {
-        procs.nodes[other].kill().unwrap();
+    for other in &mut procs.nodes[1..] {
+        other.kill().unwrap();
     }
     for ask in [json!({"max": 1, "wait_ms": 500}), json!({"min": 5, "wait_ms": 500}), json!({"wait_ms": 0})] {
         let until = Instant::now() + Duration::from_secs(20);

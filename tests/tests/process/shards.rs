@@ -32,7 +32,7 @@ async fn same(procs: &Procs, node: usize, path: &str, file: &Path) {
 
 fn noise(path: &Path, bytes: usize) {
     let mut all = vec![0; bytes];
-    rand::Rng::fill(&mut rand::rng(), &mut all[..]);
+    rand::RngExt::fill(&mut rand::rng(), &mut all[..]);
     std::fs::write(path, all).unwrap();
 }
 

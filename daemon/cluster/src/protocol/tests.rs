@@ -28,7 +28,7 @@ fn is_sent_the_same<T: Serialize + DeserializeOwned>(kind: &str) {
         let byte = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
         let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
         let message: T = postcard::from_bytes(&bytes).unwrap_or_else(|error| panic!("{line}: {error}"));
-        assert_eq!(postcard::to_stdvec(&message).unwrap(), bytes, "{line}");
+        assert_eq!(postcard::to_vec(&message).unwrap(), bytes, "{line}");
         variants.insert(bytes[0]);
     }
     // Numbers of variants have no gaps, and nothing is read under the first one that is free.

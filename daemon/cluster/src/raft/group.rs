@@ -21,6 +21,7 @@ use super::network::NetworkFactory;
 use super::proposer::{ProposeError, Proposer, ProposerOptions, unconfirmed};
 use super::replica::Replica;
 use crate::members::Member;
+use crate::raft_types::alias::Vote;
 use crate::raft_types::runtime::guarded;
 use crate::raft_types::{Batch, TypeConfig};
 
@@ -121,6 +122,11 @@ impl Group {
             committed_by_leader: metrics.cluster_committed.map_or(0, |id| id.index),
             snapshot: metrics.snapshot.map_or(0, |id| id.index),
         })
+    }
+
+    /// Whom this node follows or voted for.
+    pub(crate) fn vote(&self) -> Vote {
+        self.look(|metrics| metrics.vote)
     }
 
     /// Whether anything was ever agreed on in the group, as far as this node knows. The first entry names the founders.

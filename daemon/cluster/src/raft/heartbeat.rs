@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use bravo_common::ids::{GroupId, NodeId};
 use bravo_common::time::next_beat;
-use rand::Rng;
+use rand::RngExt;
 
 use super::group::Group;
 use super::pace::turn;
@@ -45,7 +45,7 @@ pub struct Timing {
 impl Timing {
     /// How long a voter waits for its leader before it asks for an election. Each voter draws from its own part of the
     /// span between the bounds.
-    fn patience(&self, group: GroupId, node: NodeId, voters: &[NodeId], rng: &mut impl Rng) -> Duration {
+    fn patience(&self, group: GroupId, node: NodeId, voters: &[NodeId], rng: &mut impl RngExt) -> Duration {
         let share = self.silence_max.saturating_sub(self.silence_min) / voters.len().max(1) as u32;
         // Half of the share stays free between two voters' draws.
         self.silence_min + share * turn(group, node, voters) as u32 + share.mul_f64(rng.random_range(0.0..0.5))

@@ -102,12 +102,6 @@ impl Group {
         Duration::from_millis(self.raft.config().election_timeout_max)
     }
 
-    /// Whether a leader may still answer reads by a lease that this node gave it before it was started anew: until that is
-    /// over, it votes for nobody.
-    pub(crate) fn may_owe_a_lease(&self) -> bool {
-        self.replica.began.elapsed() < self.lease() && self.is_formed()
-    }
-
     /// Whether no other node can have come to lead, so that whatever was acknowledged is applied here.
     fn holds_lease(&self) -> bool {
         self.silence_and_lease().is_some_and(|(silence, lease)| silence < lease)

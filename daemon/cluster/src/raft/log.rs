@@ -216,7 +216,7 @@ fn to_log_id(point: LogPoint) -> LogId {
 }
 
 fn pack<T: serde::Serialize>(value: &T) -> io::Result<Bytes> {
-    postcard::to_stdvec(value).map(Bytes::from).map_err(io::Error::other)
+    postcard::to_vec(value).map(Bytes::from).map_err(io::Error::other)
 }
 
 fn unpack<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {

@@ -10,7 +10,7 @@ use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{AppendEntriesResponse, SnapshotResponse, StreamAppendError, TransferLeaderResponse};
+use openraft::raft::{SnapshotResponse, TransferLeaderResponse};
 use openraft::{AnyError, OptionalSend};
 
 use super::moment::Moment;
@@ -22,7 +22,7 @@ use crate::members::Member;
 use crate::protocol::{Append, AppendAnswer, Control, ControlAnswer};
 use crate::raft_types::TypeConfig;
 use crate::raft_types::alias::{
-    AppendRequest, RpcError, Snapshot, StreamAppendResult, TransferRequest, Vote, VoteRequest, VoteResponse,
+    AppendRequest, AppendResult, RpcError, Snapshot, TransferRequest, Vote, VoteRequest, VoteResponse,
 };
 use crate::raft_types::stored;
 use crate::raft_types::stored::messages::taken;
@@ -89,10 +89,18 @@ pub struct Network {
 }
 
 impl Network {
-    async fn heartbeat(&self, request: AppendRequest) -> Result<StreamAppendResult, RpcError> {
+    /// openraft gives up no call: an unanswered heartbeat would hold back all later ones, and votes would pile up.
+    async fn control(&self, call: &Control, option: &RPCOption) -> Result<ControlAnswer, RpcError> {
+        match tokio::time::timeout(option.hard_ttl(), self.peer.control(call)).await {
+            Ok(answer) => answer.map_err(|error| rpc(&error)),
+            Err(late) => Err(RpcError::Network(NetworkError::new(&late))),
+        }
+    }
+
+    async fn heartbeat(&self, request: AppendRequest, option: &RPCOption) -> Result<AppendResult, RpcError> {
         let (term, sent) = (request.vote.leader_id.term, Moment::now());
         let call = Control::Heartbeat(self.replica.group, request.into(), self.replica.clock.tell());
-        match self.peer.control(&call).await.map_err(|error| rpc(&error))? {
+        match self.control(&call, option).await? {
             ControlAnswer::Append(result, condition) => {
                 self.replica.note_condition(self.node, condition, sent.elapsed());
                 if result.is_ok() {
@@ -119,7 +127,7 @@ impl Network {
     async fn append(
         &mut self,
         input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
-    ) -> Result<impl Stream<Item = Result<StreamAppendResult, RpcError>>, RpcError> {
+    ) -> Result<impl Stream<Item = Result<AppendResult, RpcError>>, RpcError> {
         let mut input = input.fuse();
         // openraft pauses after a failure when it is asked for the next request. Failing before that would be a busy loop.
         let first = input.next().await;
@@ -161,30 +169,25 @@ impl Network {
 impl RaftNetworkV2<TypeConfig> for Network {
     type SnapshotData = bravo_storage::snapshot::SnapshotFile;
 
-    async fn append_entries(
-        &mut self,
-        rpc: AppendRequest,
-        _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        Ok(match self.heartbeat(rpc).await? {
-            Ok(_) => AppendEntriesResponse::Success,
-            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-        })
+    async fn append_entries(&mut self, rpc: AppendRequest, option: RPCOption) -> Result<AppendResult, RpcError> {
+        self.heartbeat(rpc, &option).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult, RpcError>>, RpcError>>
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
             if self.mode == Mode::Heartbeats {
                 let this = &*self;
-                let answers = input.then(move |request| this.heartbeat(request));
+                let answers = input.then(move |request| {
+                    let option = option.clone();
+                    async move { this.heartbeat(request, &option).await }
+                });
                 return Ok(Box::pin(answers) as BoxStream<'s, _>);
             }
             let answers = stream::once(self.append(input)).try_flatten();
@@ -192,8 +195,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         })
     }
 
-    async fn vote(&mut self, request: VoteRequest, _option: RPCOption) -> Result<VoteResponse, RpcError> {
-        self.ask_vote(Control::Vote(self.replica.group, request.into())).await
+    async fn vote(&mut self, request: VoteRequest, option: RPCOption) -> Result<VoteResponse, RpcError> {
+        self.ask_vote(Control::Vote(self.replica.group, request.into()), &option).await
     }
 
     async fn pre_vote(&mut self, request: VoteRequest, option: RPCOption) -> Result<VoteResponse, RpcError> {
@@ -201,7 +204,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         // openraft gives a vote as much time as a lease lasts.
         let (heard, lease) = (self.replica.heard(), option.hard_ttl());
         loop {
-            let answer = self.ask_vote(Control::PreVote(self.replica.group, request.clone().into())).await?;
+            let answer = self.ask_vote(Control::PreVote(self.replica.group, request.clone().into()), &option).await?;
             let vote = stored::Vote::from(answer.vote);
             let follows = vote.is_leader && vote.candidate != self.node && vote.term < request.vote.leader_id.term;
             let may_grant_soon = !answer.vote_granted && follows && answer.last_log_id <= request.last_log_id;
@@ -233,11 +236,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
     async fn transfer_leader(
         &mut self,
         request: TransferRequest,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
         // openraft does this by itself as well, when the leader was removed from the group.
         self.replica.leadership.leave();
-        match self.peer.control(&Control::Transfer(self.replica.group, request.into())).await.map_err(|e| rpc(&e))? {
+        match self.control(&Control::Transfer(self.replica.group, request.into()), &option).await? {
             ControlAnswer::Transfer(true) => Ok(Ok(())),
             other => Err(unexpected(&other)),
         }
@@ -245,9 +248,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
 }
 
 impl Network {
-    async fn ask_vote(&self, call: Control) -> Result<VoteResponse, RpcError> {
+    async fn ask_vote(&self, call: Control, option: &RPCOption) -> Result<VoteResponse, RpcError> {
         let sent = Moment::now();
-        match self.peer.control(&call).await.map_err(|error| rpc(&error))? {
+        match self.control(&call, option).await? {
             ControlAnswer::Vote(response, condition) => {
                 self.replica.note_condition(self.node, condition, sent.elapsed());
                 self.replica.hear_vote_of_another(&response.vote);

@@ -139,8 +139,7 @@ impl Followers {
 
     /// The last moment after which a majority of each of these sets of voters followed `leader` in this term.
     ///
-    /// openraft's own clock will not do: it matches answers to requests by log id, so that a late answer to an old request
-    /// counts for a new one that carries nothing. A leader that was stopped for a while finds such answers when it goes on.
+    /// openraft's own clock will not do: it stops while the machine is suspended.
     pub(super) fn followed_at(&self, leader: NodeId, term: u64, configs: &[BTreeSet<NodeId>]) -> Option<Moment> {
         let inner = self.inner.lock();
         let heard = |node: &NodeId| match inner.heard.get(node) {

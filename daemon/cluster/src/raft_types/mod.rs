@@ -107,8 +107,8 @@ pub(crate) mod alias {
     pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
     pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
     pub(crate) type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-    pub(crate) type AppendError = openraft::raft::StreamAppendError<TypeConfig>;
-    pub(crate) type StreamAppendResult = openraft::raft::StreamAppendResult<TypeConfig>;
+    pub(crate) type AppendError = openraft::raft::AppendError<TypeConfig>;
+    pub(crate) type AppendResult = openraft::raft::AppendResult<TypeConfig>;
     pub(crate) type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
     pub(crate) type VoteResponse = openraft::raft::VoteResponse<TypeConfig>;
     pub(crate) type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;

@@ -124,6 +124,7 @@ fn raft_config(config: &Config) -> anyhow::Result<openraft::Config> {
         election_timeout_max: lease,
         // Heartbeats and elections are driven by `raft::heartbeat`.
         enable_tick: false,
+        enable_elect: false,
         enable_pre_vote: Some(true),
         // A leader without a majority pauses its heartbeats for this long now and then. Otherwise the followers that
         // still hear it would never vote for a node that reaches a majority. Time for two elections.

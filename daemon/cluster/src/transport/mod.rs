@@ -56,10 +56,10 @@ pub enum TransportError {
 
 /// Encodes a message.
 pub fn pack<T: Serialize>(message: &T) -> Result<Bytes, TransportError> {
-    let malformed = |error: postcard::Error| TransportError::Malformed(error.to_string());
+    let malformed = |error: postcard::SerializerError<_, _>| TransportError::Malformed(error.to_string());
     // A buffer that grows would copy the entries in a message again.
-    let bytes = postcard::serialize_with_flavor(message, postcard::ser_flavors::Size::default()).map_err(malformed)?;
-    postcard::to_io(message, Vec::with_capacity(bytes)).map(Bytes::from).map_err(malformed)
+    let bytes = postcard::serialized_size(message).map_err(malformed)?;
+    postcard::serialize_with_flavor(message, Vec::with_capacity(bytes)).map(Bytes::from).map_err(malformed)
 }
 
 /// Decodes a message.

@@ -40,7 +40,7 @@ impl PeerTls {
         let revoked = revoked.transpose().context("tls.crl")?.unwrap_or_default();
         let chain = read_certs(&tls.cert).context("tls.cert")?;
         let key = || read_key(&tls.key).context("tls.key");
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(bravo_common::tls::provider());
 
         // An authority without a list has revoked nobody.
         let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
@@ -76,7 +76,7 @@ impl PeerTls {
 /// moment no certificate is good.
 pub fn must_be_believed(tls: &Tls) -> anyhow::Result<()> {
     let roots = Arc::new(roots(&tls.ca).context("tls.ca")?);
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(bravo_common::tls::provider());
     let peers = WebPkiClientVerifier::builder_with_provider(roots, provider).build().context("tls.ca")?;
     let chain = read_certs(&tls.cert).context("tls.cert")?;
     let judged = chain.split_first().map(|(own, between)| peers.verify_client_cert(own, between, UnixTime::now()));

@@ -56,7 +56,7 @@ fn of_all_crates(directives: &str) -> String {
 }
 
 /// Libraries are one step quieter than Bravo, and never wordier than `info`: at `debug` they write
-/// lines for single packets. openraft is two steps quieter: it warns of every heartbeat that a dead node
+/// lines for single packets. openraft is two steps quieter: it warns of calls that a dead node
 /// does not answer, and what matters of that is told by the transport and by changes of leaders. Of each call that
 /// a group takes no more, since its node is being stopped, it makes an error: those are left out.
 fn directives(level: Level) -> String {

@@ -157,7 +157,7 @@ fn cluster_number(cluster: &Cluster) -> Option<u64> {
 
 /// The cluster's number comes last, where nodes that do not expect it ignore it.
 fn cursor(places: &[Place], cluster_number: Option<u64>) -> String {
-    let mut bytes = postcard::to_stdvec(places).unwrap_or_default();
+    let mut bytes = postcard::to_vec(places).unwrap_or_default();
     bytes.extend(cluster_number.into_iter().flat_map(u64::to_le_bytes));
     URL_SAFE_NO_PAD.encode(bytes)
 }

@@ -143,7 +143,7 @@ async fn secret(app: &Arc<App>, call: &Call) -> Result<Option<LinkSecret>, Refus
 }
 
 fn signed(secret: &LinkSecret, claim: &Claim) -> String {
-    let mut bytes = postcard::to_stdvec(claim).unwrap_or_default();
+    let mut bytes = postcard::to_vec(claim).unwrap_or_default();
     bytes.extend_from_slice(blake3::keyed_hash(&secret.0, &bytes).as_bytes());
     URL_SAFE_NO_PAD.encode(bytes)
 }

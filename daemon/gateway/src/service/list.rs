@@ -30,7 +30,7 @@ impl Cursor {
         if self.0.iter().all(Option::is_none) {
             return String::new();
         }
-        postcard::to_stdvec(&self.0).map(|bytes| URL_SAFE_NO_PAD.encode(bytes)).unwrap_or_default()
+        postcard::to_vec(&self.0).map(|bytes| URL_SAFE_NO_PAD.encode(bytes)).unwrap_or_default()
     }
 }
 

@@ -91,7 +91,7 @@ pub(super) struct Encoder {
 impl Encoder {
     /// The next part.
     pub(super) fn encode(&mut self, part: &Part) -> Result<Bytes, Refusal> {
-        let body = postcard::to_allocvec(part).map_err(|error| super::failed(&error))?;
+        let body = postcard::to_vec(part).map_err(|error| super::failed(&error))?;
         let mut bytes = BytesMut::with_capacity(MAGIC.len() + 8 + CHECKSUM_BYTES + body.len());
         if self.next == 0 {
             bytes.put_slice(MAGIC);
@@ -170,7 +170,7 @@ impl<R: Read> Parts<R> {
 
 /// Rows as they are in a part.
 pub(super) fn pack(rows: &[Row]) -> Result<Bytes, Refusal> {
-    let plain = postcard::to_allocvec(rows).map_err(|error| super::failed(&error))?;
+    let plain = postcard::to_vec(rows).map_err(|error| super::failed(&error))?;
     zstd::bulk::compress(&plain, ZSTD_LEVEL).map(Bytes::from).map_err(|error| super::failed(&error))
 }
 
@@ -257,7 +257,7 @@ mod tests {
         for length in 0..whole.len() {
             assert_ne!(read(&whole[..length]), Ok(4), "{length} bytes");
         }
-        let end = whole.len() - (4 + CHECKSUM_BYTES + postcard::to_allocvec(&Part::End).unwrap().len());
+        let end = whole.len() - (4 + CHECKSUM_BYTES + postcard::to_vec(&Part::End).unwrap().len());
         for from in 0..end {
             assert_ne!(read(&[&whole[..from], &whole[end..]].concat()), Ok(3), "the end behind {from} bytes");
         }

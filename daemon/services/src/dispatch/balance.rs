@@ -359,7 +359,7 @@ fn kept_out<'a>(
 /// The roster of this node for another one that knows the one with this hash.
 pub(super) fn roster(workers: &Workers, known: u64) -> Roster {
     let roster = workers.roster();
-    let hash = postcard::to_stdvec(&roster)
+    let hash = postcard::to_vec(&roster)
         .map_or(0, |bytes| blake3::hash(&bytes).as_bytes().first_chunk().map_or(1, |half| u64::from_be_bytes(*half)));
     Roster { hash, workers: (hash != known).then_some(roster) }
 }
@@ -382,7 +382,7 @@ pub(super) async fn run(dispatch: Arc<Dispatch>) {
     // A node that does not answer keeps nobody waiting but those who talk to it.
     let talk = async {
         let mut rounds = interval();
-        for round in 0u64.. {
+        for round in 0..u64::MAX {
             rounds.tick().await;
             balance.tell(cluster).await;
             if round.is_multiple_of(ROSTER_ROUNDS) && workers.len() > 0 {

@@ -30,14 +30,14 @@ impl Quota {
             taken = left.min(max);
             Some(if left == UNBOUNDED { left } else { left - taken })
         };
-        let _ = self.left.fetch_update(Ordering::AcqRel, Ordering::Acquire, less);
+        let _ = self.left.try_update(Ordering::AcqRel, Ordering::Acquire, less);
         taken
     }
 
     /// Gives back what was taken and not given to anybody.
     pub fn put_back(&self, jobs: u32) {
         let more = |left: u32| (left != UNBOUNDED).then(|| left.saturating_add(jobs).min(UNBOUNDED - 1));
-        let _ = self.left.fetch_update(Ordering::AcqRel, Ordering::Acquire, more);
+        let _ = self.left.try_update(Ordering::AcqRel, Ordering::Acquire, more);
     }
 
     /// Sets it anew, by how many were taken since that was done last; answers whether there was nothing and now is.

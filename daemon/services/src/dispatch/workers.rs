@@ -159,7 +159,7 @@ impl Workers {
     pub fn ended(&self, worker: &Name, jobs: u32) {
         for entry in self.seen.lock().of(worker).iter().filter(|entry| entry.streams == 0) {
             let less = |held: u32| Some(held.saturating_sub(jobs));
-            let _ = entry.card.in_flight.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+            let _ = entry.card.in_flight.try_update(Ordering::Relaxed, Ordering::Relaxed, less);
         }
     }
 

@@ -133,7 +133,7 @@ fn tls(signal: Signal, set: &Variables, is_grpc: bool) -> Result<Arc<ClientConfi
         Some(named) => certificates(named)?,
         None => rustls_native_certs::load_native_certs().certs,
     });
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(bravo_common::tls::provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
     let builder = builder.with_root_certificates(roots);
     let mut config = match (signal.variable(set, "CLIENT_CERTIFICATE"), signal.variable(set, "CLIENT_KEY")) {

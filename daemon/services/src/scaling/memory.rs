@@ -47,7 +47,7 @@ pub(super) fn unpack_own(tick_ms: u64, bytes: &[u8]) -> Option<own::Memory> {
 
 fn packed(format: u8, what: &impl Serialize) -> Option<Bytes> {
     let mut bytes = vec![format];
-    bytes.extend(zstd::bulk::compress(&postcard::to_stdvec(what).ok()?, LEVEL).ok()?);
+    bytes.extend(zstd::bulk::compress(&postcard::to_vec(what).ok()?, LEVEL).ok()?);
     (bytes.len() <= SCALING_MEMORY_BYTES_MAX).then(|| bytes.into())
 }
 

@@ -68,7 +68,7 @@ impl Poster {
     }
 
     fn trusting(roots: RootCertStore, allow_private: bool) -> Self {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(bravo_common::tls::provider());
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         // Ring has what the default versions need.
         let builder = builder.unwrap_or_else(|error| unreachable!("{error}"));

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::de::IgnoredAny;
-use serde_json::value::RawValue;
 
 use super::{LOOK_MS, ON_TIME_MS, Source};
 use crate::Time;
@@ -13,6 +12,7 @@ use crate::command::NewJob;
 use crate::finish::with_members;
 use crate::id::Name;
 use crate::limits;
+use crate::raw::Raw;
 use crate::rules;
 use crate::schedule::cron::Ticks;
 use crate::schedule::{Cause, Overlap, Run, Schedule, ScheduleRow, Started, Target};
@@ -122,7 +122,7 @@ impl State<'_> {
     fn given_metadata(&self, schedule: &Name) -> Bytes {
         let key = table::by_hash(tag::SCHEDULE_TARGET, &table::h16(&[schedule.as_str()]));
         let source = self.read::<(Target, Bytes)>(&key).map(|(_, source)| source).unwrap_or_default();
-        let members: BTreeMap<String, &RawValue> = serde_json::from_slice(&source).unwrap_or_default();
+        let members: BTreeMap<String, Raw<&str>> = serde_json::from_slice(&source).unwrap_or_default();
         let object = members.get("metadata").map(|raw| raw.get()).filter(|text| text.starts_with('{'));
         object.map(|text| source.slice_ref(text.as_bytes())).unwrap_or_default()
     }

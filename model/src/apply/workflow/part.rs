@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde_json::Value as Json;
-use serde_json::value::RawValue;
 
 use super::end::error_of_task;
 use super::{Ending, Step};
 use crate::apply::nack::cut;
 use crate::command::{PreparedInput, When};
+use crate::raw::Raw;
 use crate::reply::{Effect, Reply};
 use crate::rules;
 use crate::state::State;
@@ -118,7 +118,7 @@ impl State<'_> {
 
 /// The input, if it is an object or null, with the defaults of what it lacks.
 fn over(defaults: &[u8], input: Bytes) -> Result<Bytes, String> {
-    type Members<'a> = BTreeMap<String, &'a RawValue>;
+    type Members<'a> = BTreeMap<String, Raw<&'a str>>;
     let Ok(mut whole) = serde_json::from_slice::<Members<'_>>(defaults) else { return Ok(input) };
     match serde_json::from_slice::<Option<Members<'_>>>(&input) {
         Ok(given) => whole.extend(given.into_iter().flatten()),

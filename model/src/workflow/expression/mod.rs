@@ -12,10 +12,10 @@ use bytes::Bytes;
 use minijinja::value::{Value, ValueKind};
 use minijinja::{Error, ErrorKind};
 use serde_json::Value as Json;
-use serde_json::value::RawValue;
 
 use super::exact::{self, end_of_string};
 use super::sandbox::{Bounds, Piece, Program, Variable, pieces, say, variables, variables_of_text};
+use crate::raw::Raw;
 use crate::{limits, rules};
 
 /// Characters of a string that are told when it cannot be built.
@@ -205,7 +205,7 @@ pub fn items(expression: &str, scope: &Scope) -> Result<Vec<Bytes>, String> {
         if scope.is_lax {
             return Ok(list.into_iter().map(|item| item.to_string().into()).collect());
         }
-        let list: Vec<&RawValue> = serde_json::from_str(expression).map_err(|error| error.to_string())?;
+        let list: Vec<Raw<&str>> = serde_json::from_str(expression).map_err(|error| error.to_string())?;
         return Ok(list.into_iter().map(|item| item.get().to_owned().into()).collect());
     }
     let list = evaluate(expression, scope).map_err(|detail| format!("foreach: {detail}"))?;

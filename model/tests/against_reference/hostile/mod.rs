@@ -97,7 +97,8 @@ fn inflate(rng: &mut Rng, command: &mut Command) {
             }
         }
         Command::Lease(lease) => {
-            lease.lease_ms = Some(rng.pick(&EXTREMES)).filter(|_| rng.chance(20));
+            let lease_ms = rng.pick(&EXTREMES);
+            lease.lease_ms = rng.chance(20).then_some(lease_ms);
             lease.max = rng.pick(&[1, 5, u32::MAX]);
             lease.bytes_max = rng.pick(&[0, 1, u32::MAX]);
         }

@@ -36,7 +36,7 @@ impl Columns {
     pub(super) fn find(text: &str) -> Result<Self, TraceError> {
         let mut why = TraceError::Column("timestamp_s");
         let (mut found, mut width) = (None, 0);
-        for delimiter in [b',', b';', b'\t', b'|'] {
+        for delimiter in *b",;\t|" {
             let mut lines = rows(text, delimiter).take(LINES_ABOVE_MAX);
             while let Some((line, names)) = lines.next() {
                 match Self::named(delimiter, line, &names) {

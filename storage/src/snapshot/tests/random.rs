@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bravo_model::{Key, Read, Txn, Value, rules};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::node::*;
 

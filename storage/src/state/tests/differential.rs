@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bravo_model::{Key, Read, Txn, Value};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::super::*;
 

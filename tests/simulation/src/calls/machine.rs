@@ -4,7 +4,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use libc::{c_int, c_uint, c_void, clockid_t, pid_t, size_t, ssize_t, timespec};
-use rand::RngCore;
+use rand::Rng;
 
 use crate::world::with;
 

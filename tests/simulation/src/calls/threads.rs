@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use libc::{c_char, c_int, c_long, c_void, clockid_t, pthread_attr_t, pthread_key_t, pthread_t, timespec};
-use rand::Rng;
+use rand::RngExt;
 
 use super::answer;
 use crate::world::{self, Seat, wait, with};

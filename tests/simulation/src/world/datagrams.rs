@@ -4,7 +4,7 @@ use std::net::SocketAddrV4;
 use std::os::fd::RawFd;
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::sockets::Kind;
 use super::{Called, World, host_at};

@@ -22,7 +22,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 pub(crate) use self::clock::Clock;
 pub(crate) use self::datagrams::Link;

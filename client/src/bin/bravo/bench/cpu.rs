@@ -66,7 +66,7 @@ mod system {
     use sysinfo::{Pid, Process, ProcessRefreshKind, ProcessesToUpdate, System};
 
     pub(super) fn cpu_seconds(pid: u32) -> Option<f64> {
-        let (mut system, pid) = (System::new(), Pid::from_u32(pid));
+        let (mut system, pid) = (System::new().ok()?, Pid::from_u32(pid));
         let what = ProcessRefreshKind::nothing().with_cpu();
         system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), true, what);
         system.process(pid).map(Process::accumulated_cpu_time).map(|ms| ms as f64 / 1_000.0)

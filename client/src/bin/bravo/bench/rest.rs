@@ -5,10 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bravo_model::raw::Raw;
 use bytes::Bytes;
 use http::{HeaderMap, Method};
 use serde::Deserialize;
-use serde_json::value::RawValue;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -35,7 +35,7 @@ struct LeasedJob<'a> {
     id: &'a str,
     lease_token: u64,
     #[serde(borrow)]
-    payload: &'a RawValue,
+    payload: Raw<&'a str>,
 }
 
 #[derive(Deserialize)]

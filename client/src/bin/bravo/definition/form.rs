@@ -1,12 +1,12 @@
 //! Tells JSON from YAML, and finds either in Markdown.
 
-use serde_json::value::RawValue;
+use bravo_model::raw::Raw;
 
 use super::yaml;
 
 /// The JSON that a text means.
 pub(super) fn json(text: String) -> Result<String, String> {
-    let whole = serde_json::from_str::<&RawValue>(&text).map(drop);
+    let whole = serde_json::from_str::<Raw<&str>>(&text).map(drop);
     if whole.is_ok() || text.trim().is_empty() {
         return Ok(text);
     }
@@ -26,7 +26,7 @@ pub(super) fn json(text: String) -> Result<String, String> {
         return yaml::to_json(code).map_err(at);
     }
     // Who begins as JSON does is told what is wrong with it as JSON.
-    match serde_json::from_str::<&RawValue>(code) {
+    match serde_json::from_str::<Raw<&str>>(code) {
         Ok(json) => Ok(json.get().to_owned()),
         Err(error) => {
             let why = error.to_string();

@@ -3,8 +3,8 @@
 //! One without quotes is what it would be in JSON: null, true, false or a number, which keeps its digits. Everything else is
 //! text, so that `no`, `2026-04-03`, `0755` and `+49 30` are what they look like.
 
+use bravo_model::raw::Raw;
 use granit_parser::{ScalarStyle, Tag};
-use serde_json::value::RawValue;
 
 /// Text as JSON.
 pub(super) fn quoted(text: &str) -> String {
@@ -15,7 +15,7 @@ pub(super) fn quoted(text: &str) -> String {
 pub(super) fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<String, String> {
     let kind = tag.map(|tag| (tag.core_suffix(), tag));
     match kind {
-        None if style == ScalarStyle::Plain => plain(text),
+        None if matches!(style, ScalarStyle::Plain { .. }) => plain(text),
         None | Some((Some("str"), _)) => Ok(quoted(text)),
         Some((Some(_), _)) => plain(text),
         Some((None, tag)) => Err(format!("the tag {tag} means nothing in JSON")),
@@ -24,7 +24,7 @@ pub(super) fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Resul
 
 /// The JSON of a value without quotes.
 fn plain(text: &str) -> Result<String, String> {
-    let is_json = |text: &str| serde_json::from_str::<&RawValue>(text).is_ok();
+    let is_json = |text: &str| serde_json::from_str::<Raw<&str>>(text).is_ok();
     let zeroed = text.replacen('.', "0.", 1);
     Ok(match text {
         "" | "~" | "null" | "Null" | "NULL" => "null".to_owned(),

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use granit_parser::{Event, Options, Parser, ScalarStyle, Span, StrInput};
+use granit_parser::{Event, Parser, ScalarStyle, Span, StrInput};
 
 use super::scalar::{quoted, scalar};
 
@@ -18,9 +18,7 @@ type Wrong = (usize, String);
 
 /// The JSON that one document means.
 pub(super) fn to_json(text: &str) -> Result<String, Wrong> {
-    let mut options = Options::default();
-    options.set_emit_comments(false);
-    let events = Parser::new_from_str_with_options(text, options);
+    let events = Parser::new_from_str(text);
     let mut reader = Reader { events, anchors: HashMap::new(), aliased: 0, anchored: 0 };
     let read = reader.document();
     read.map_err(|(line, mut why)| {
@@ -71,10 +69,12 @@ impl<'t> Reader<'t> {
             let (event, span) = self.next()?;
             last = span.start.line().max(last);
             match event {
-                Event::StreamEnd => return found.ok_or((1, "there is nothing in it".to_owned())),
-                Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd => {}
+                Event::StreamEnd { .. } => return found.ok_or((1, "there is nothing in it".to_owned())),
+                Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {}
                 _ if found.is_some() => return Err((last, "a second document begins: one is taken".to_owned())),
-                Event::Scalar(..) => return Err((last, "neither JSON nor YAML with a list or an object".to_owned())),
+                Event::Scalar { .. } => {
+                    return Err((last, "neither JSON nor YAML with a list or an object".to_owned()));
+                }
                 event => found = Some(self.node(event, span, 0)?.json()),
             }
         }
@@ -84,7 +84,7 @@ impl<'t> Reader<'t> {
         match self.events.next() {
             Some(Ok(next)) => Ok(next),
             Some(Err(error)) => Err((error.marker().line(), format!("not YAML: {}", error.info()))),
-            None => Ok((Event::StreamEnd, Span::default())),
+            None => Err((1, "not YAML: it ends too early".to_owned())),
         }
     }
 
@@ -95,26 +95,28 @@ impl<'t> Reader<'t> {
             return wrong("too many lists and objects within each other");
         }
         let (anchor, node) = match event {
-            Event::Alias(anchor) => {
-                let Some(node) = self.anchors.get(&anchor) else { return wrong("an alias within what it stands for") };
+            Event::Alias { anchor_id, .. } => {
+                let Some(node) = self.anchors.get(&anchor_id) else {
+                    return wrong("an alias within what it stands for");
+                };
                 let node = node.clone();
                 self.aliased += node.bytes();
                 return if self.aliased > ALIASED_BYTES_MAX { wrong("aliases stand for too much") } else { Ok(node) };
             }
-            Event::Scalar(text, style, anchor, tag) => {
-                (anchor, Node::Text(scalar(&text, style, tag.as_deref()).map_err(|why| (line, why))?))
+            Event::Scalar { value, style, anchor_id, tag, .. } => {
+                (anchor_id, Node::Text(scalar(&value, style, tag.as_deref()).map_err(|why| (line, why))?))
             }
-            Event::SequenceStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id, .. } => {
                 let mut items = Vec::new();
                 loop {
                     match self.next()? {
-                        (Event::SequenceEnd, _) => break,
+                        (Event::SequenceEnd { .. }, _) => break,
                         (event, span) => items.push(self.node(event, span, depth + 1)?.json()),
                     }
                 }
-                (anchor, Node::Text(format!("[{}]", items.join(","))))
+                (anchor_id, Node::Text(format!("[{}]", items.join(","))))
             }
-            Event::MappingStart(_, anchor, _) => (anchor, Node::Object(self.members(depth)?)),
+            Event::MappingStart { anchor_id, .. } => (anchor_id, Node::Object(self.members(depth)?)),
             _ => return wrong("a value is missing"),
         };
         if anchor != 0 {
@@ -133,8 +135,8 @@ impl<'t> Reader<'t> {
             let (event, span) = self.next()?;
             let line = span.start.line();
             let (key, is_plain) = match event {
-                Event::MappingEnd => break,
-                Event::Scalar(text, style, ..) => (text.into_owned(), style == ScalarStyle::Plain),
+                Event::MappingEnd { .. } => break,
+                Event::Scalar { value, style, .. } => (value.into_owned(), matches!(style, ScalarStyle::Plain { .. })),
                 _ => return Err((line, "a name is text, and no list or object".to_owned())),
             };
             let (event, span) = self.next()?;
@@ -161,13 +163,13 @@ impl<'t> Reader<'t> {
             Node::Object(members) => Ok(members),
             Node::Text(_) => Err((line, "<< takes the members of an object, and this is none".to_owned())),
         };
-        if !matches!(event, Event::SequenceStart(..)) {
+        if !matches!(event, Event::SequenceStart { .. }) {
             return of(self, event, span);
         }
         let mut members = Vec::new();
         loop {
             match self.next()? {
-                (Event::SequenceEnd, _) => return Ok(members),
+                (Event::SequenceEnd { .. }, _) => return Ok(members),
                 (event, span) => members.extend(of(self, event, span)?),
             }
         }

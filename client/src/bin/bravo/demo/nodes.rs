@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bravo_api::certs;
 use bytes::Bytes;
 use http::{Method, StatusCode};
-use rand::Rng;
+use rand::RngExt;
 
 use super::spawn;
 use crate::bench::http::Http;

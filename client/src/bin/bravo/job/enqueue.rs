@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bravo_client::json::{EnqueueAnswer, JobAnswer};
 use bravo_client::{Client, NewJob, Timestamp, proto};
-use serde_json::value::RawValue;
+use bravo_model::raw::Raw;
 
 use super::lines;
 use crate::exit::Failure;
@@ -163,7 +163,7 @@ impl Args {
 }
 
 pub(super) fn is_json(text: &[u8]) -> bool {
-    serde_json::from_slice::<&RawValue>(text).is_ok()
+    serde_json::from_slice::<Raw<&str>>(text).is_ok()
 }
 
 pub(crate) async fn run(args: Args, client: &Client, global: &Global) -> Result<(), Failure> {

@@ -8,8 +8,8 @@ mod stream;
 use std::io::{self, Read};
 use std::path::Path;
 
+use bravo_model::raw::Raw;
 use encoding_rs::Encoding;
-use serde_json::value::RawValue;
 
 use crate::exit::Failure;
 pub(crate) use stream::utf8;
@@ -77,7 +77,7 @@ fn line_of(text: &[u8], at: usize) -> usize {
 
 /// The JSON text that bytes are, if they are any.
 pub(crate) fn json(bytes: &[u8]) -> Option<String> {
-    let is_json = |text: &[u8]| serde_json::from_slice::<&RawValue>(text).is_ok();
+    let is_json = |text: &[u8]| serde_json::from_slice::<Raw<&str>>(text).is_ok();
     if Encoding::for_bom(bytes).is_none() && !is_json(bytes) {
         return None;
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bravo_client::{Failure, JobContext, Output, limits};
+use bravo_model::raw::Raw;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStdin, Command};
 use tokio::sync::Notify;
@@ -35,7 +36,7 @@ pub(super) struct Exec {
 /// Runs the command for the job.
 pub(super) async fn run(exec: Arc<Exec>, job: JobContext) -> Result<Output, Failure> {
     let Exec { command, variables, kill_after, guard } = &*exec;
-    let progress: Option<Box<serde_json::value::RawValue>> = job.last_progress().ok().flatten();
+    let progress: Option<Raw<String>> = job.last_progress().ok().flatten();
     let mut child = Command::new("sh")
         .args(["-c", command])
         .envs(progress.map(|progress| ("BRAVO_PROGRESS", progress.get().to_owned())))

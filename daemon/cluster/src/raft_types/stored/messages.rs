@@ -2,7 +2,6 @@
 
 use bravo_common::ids::NodeId;
 use openraft::EntryPayload;
-use openraft::raft::StreamAppendError;
 use serde::{Deserialize, Serialize};
 
 use super::{LogId, Membership, Vote};
@@ -133,8 +132,8 @@ impl From<Entry> for alias::LogEntry {
 impl From<alias::AppendError> for AppendError {
     fn from(error: alias::AppendError) -> Self {
         match error {
-            StreamAppendError::Conflict(at) => Self::Conflict(at.into()),
-            StreamAppendError::HigherVote(vote) => Self::HigherVote(vote.into()),
+            alias::AppendError::Conflict { log_id, hint: _ } => Self::Conflict(log_id.into()),
+            alias::AppendError::HigherVote(vote) => Self::HigherVote(vote.into()),
         }
     }
 }
@@ -142,33 +141,41 @@ impl From<alias::AppendError> for AppendError {
 impl From<AppendError> for alias::AppendError {
     fn from(error: AppendError) -> Self {
         match error {
-            AppendError::Conflict(at) => Self::Conflict(at.into()),
+            // Without a hint the leader bisects its log.
+            AppendError::Conflict(at) => Self::Conflict { log_id: at.into(), hint: None },
             AppendError::HigherVote(vote) => Self::HigherVote(vote.into()),
         }
     }
 }
 
 /// openraft's answer as it is sent.
-pub(crate) fn appended(result: alias::StreamAppendResult) -> AppendResult {
+pub(crate) fn appended(result: alias::AppendResult) -> AppendResult {
     result.map(|last| last.map(Into::into)).map_err(Into::into)
 }
 
 /// An answer as openraft takes it.
-pub(crate) fn taken(result: AppendResult) -> alias::StreamAppendResult {
+pub(crate) fn taken(result: AppendResult) -> alias::AppendResult {
     result.map(|last| last.map(Into::into)).map_err(Into::into)
 }
 
 impl From<alias::VoteRequest> for VoteRequest {
     fn from(request: alias::VoteRequest) -> Self {
-        let alias::VoteRequest { vote, last_log_id, leadership_transfer } = request;
+        let alias::VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
+        let leadership_transfer = leadership_transfer_from.is_some();
         Self { vote: vote.into(), last_log_id: last_log_id.map(Into::into), leadership_transfer }
     }
 }
 
-impl From<VoteRequest> for alias::VoteRequest {
-    fn from(request: VoteRequest) -> Self {
-        let VoteRequest { vote, last_log_id, leadership_transfer } = request;
-        Self { vote: vote.into(), last_log_id: last_log_id.map(Into::into), leadership_transfer }
+impl VoteRequest {
+    /// As openraft takes it at a node with this vote. A handover does not say from whom: it is from the leader of the term
+    /// before, so it ends no lease of an earlier one.
+    pub(crate) fn taken_at(self, own: alias::Vote) -> alias::VoteRequest {
+        let is_handed_over = self.leadership_transfer && self.vote.term.checked_sub(1) == Some(own.leader_id.term);
+        alias::VoteRequest {
+            vote: self.vote.into(),
+            last_log_id: self.last_log_id.map(Into::into),
+            leadership_transfer_from: is_handed_over.then_some(own),
+        }
     }
 }
 

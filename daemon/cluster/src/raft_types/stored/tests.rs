@@ -44,9 +44,9 @@ fn append(entries: Vec<alias::LogEntry>) -> alias::AppendRequest {
 
 /// The value has these bytes, and they are read as a value that has them.
 fn is_sent_as<T: Serialize + DeserializeOwned>(value: T, hex: &str) {
-    for value in [postcard::from_bytes(&postcard::to_stdvec(&value).unwrap()).unwrap(), value] {
+    for value in [postcard::from_bytes(&postcard::to_vec(&value).unwrap()).unwrap(), value] {
         let mut written = String::new();
-        postcard::to_stdvec(&value).unwrap().iter().for_each(|byte| write!(written, "{byte:02x}").unwrap());
+        postcard::to_vec(&value).unwrap().iter().for_each(|byte| write!(written, "{byte:02x}").unwrap());
         assert_eq!(written, hex);
     }
 }
@@ -100,13 +100,25 @@ fn calls_have_the_bytes_of_the_first_release() {
 }
 
 #[test]
+fn a_handover_ends_the_lease_of_the_leader_of_the_term_before_and_no_other() {
+    let ends = |term, leadership_transfer| {
+        let vote = Vote { term, candidate: 2, is_leader: false };
+        messages::VoteRequest { vote, last_log_id: None, leadership_transfer }
+            .taken_at(leader())
+            .leadership_transfer_from
+    };
+    assert_eq!(ends(301, true), Some(leader()));
+    assert_eq!([ends(301, false), ends(302, true), ends(300, true), ends(0, true)], [None; 4]);
+}
+
+#[test]
 fn answers_have_the_bytes_of_the_first_release() {
     let condition = Condition { wall: 1_000, is_low: true };
     let voted = alias::VoteResponse::new(candidate(), Some(id(299, 2_001)), true);
     is_sent_as(ControlAnswer::Vote(voted.into(), condition), "00ac020107000101ab02d10fe80701");
     for (result, hex) in [
         (Ok(Some(id(299, 2_001))), "010001ab02d10fe80701"),
-        (Err(alias::AppendError::Conflict(id(299, 2_001))), "010100ab02d10fe80701"),
+        (Err(alias::AppendError::Conflict { log_id: id(299, 2_001), hint: None }), "010100ab02d10fe80701"),
         (Err(alias::AppendError::HigherVote(candidate())), "010101ac02010700e80701"),
     ] {
         assert_eq!(taken(appended(result.clone())), result);
@@ -128,11 +140,11 @@ fn a_snapshot_is_described_as_by_the_first_release() {
     is_sent_as(head(), &hex);
     is_sent_as(SnapshotStart::from(head()), &hex);
     // Nodes of that release read a head, and nothing behind it.
-    let with_size = postcard::to_stdvec(&Grown { first: head(), new: 5u64 << 30 }).unwrap();
+    let with_size = postcard::to_vec(&Grown { first: head(), new: 5u64 << 30 }).unwrap();
     is_sent_as(postcard::from_bytes::<SnapshotHead>(&with_size).unwrap(), &hex);
     assert_eq!(postcard::from_bytes::<SnapshotStart>(&with_size).unwrap().new, Grown::from(5 << 30));
-    assert_eq!(postcard::to_stdvec(&SnapshotStart { first: head(), new: Grown::from(5 << 30) }).unwrap(), with_size);
-    let resumed = postcard::to_stdvec(&SnapshotStart { first: head(), new: Grown { first: 0, new: 9 } }).unwrap();
+    assert_eq!(postcard::to_vec(&SnapshotStart { first: head(), new: Grown::from(5 << 30) }).unwrap(), with_size);
+    let resumed = postcard::to_vec(&SnapshotStart { first: head(), new: Grown { first: 0, new: 9 } }).unwrap();
     assert_eq!(postcard::from_bytes::<SnapshotStart>(&resumed).unwrap().new, Grown { first: 0, new: 9 });
     assert_eq!(alias::SnapshotMeta::from(SnapshotMeta::from(meta.clone())), meta);
     let place = r#"{"leader_id":300,"index":2002}"#;

@@ -8,7 +8,7 @@ use sysinfo::{MemoryRefreshKind, Pid, Process, ProcessRefreshKind, ProcessStatus
 use super::{DESCENT_MAX, Descent, ProcessSample};
 
 pub(super) fn own() -> ProcessSample {
-    let (system, pid) = look_at(std::process::id());
+    let Ok((system, pid)) = look_at(std::process::id()) else { return ProcessSample::default() };
     system.process(pid).map_or_else(ProcessSample::default, |process| ProcessSample {
         cpu_seconds: Some(cpu_seconds(process)),
         resident_bytes: Some(process.memory() as f64),
@@ -22,14 +22,14 @@ pub(super) fn resident() -> Option<f64> {
 }
 
 pub(super) fn machine_bytes() -> Option<f64> {
-    let mut system = System::new();
+    let mut system = System::new().ok()?;
     system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
     Some(system.total_memory() as f64).filter(|bytes| *bytes > 0.0)
 }
 
 /// Children that have ended are not known here: what they used is missing.
 pub(super) fn descent(pid: u32) -> Option<Descent> {
-    let system = look_at_all();
+    let system = look_at_all()?;
     system.process(Pid::from_u32(pid))?;
     let mut all = Descent::default();
     for process in below(&system, pid).into_iter().filter_map(|pid| system.process(pid)) {
@@ -41,12 +41,16 @@ pub(super) fn descent(pid: u32) -> Option<Descent> {
 }
 
 pub(super) fn pids(pid: u32) -> Vec<u32> {
-    below(&look_at_all(), pid).into_iter().map(Pid::as_u32).collect()
+    look_at_all()
+        .map_or_else(|| vec![Pid::from_u32(pid)], |system| below(&system, pid))
+        .into_iter()
+        .map(Pid::as_u32)
+        .collect()
 }
 
 /// In seconds since 1970.
 pub(super) fn started(pid: u32) -> io::Result<Option<u64>> {
-    let (system, key) = look_at(pid);
+    let (system, key) = look_at(pid)?;
     let Some(process) = system.process(key) else {
         // sysinfo also omits a process that it could not read.
         let exists = rustix::process::Pid::from_raw(pid.cast_signed()).is_some_and(|pid| getpgid(Some(pid)).is_ok());
@@ -56,16 +60,16 @@ pub(super) fn started(pid: u32) -> io::Result<Option<u64>> {
     Ok((!has_ended).then(|| process.start_time()))
 }
 
-fn look_at(pid: u32) -> (System, Pid) {
-    let (mut system, pid) = (System::new(), Pid::from_u32(pid));
+fn look_at(pid: u32) -> io::Result<(System, Pid)> {
+    let (mut system, pid) = (System::new().map_err(io::Error::other)?, Pid::from_u32(pid));
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), true, what());
-    (system, pid)
+    Ok((system, pid))
 }
 
-fn look_at_all() -> System {
-    let mut system = System::new();
+fn look_at_all() -> Option<System> {
+    let mut system = System::new().ok()?;
     system.refresh_processes_specifics(ProcessesToUpdate::All, true, what());
-    system
+    Some(system)
 }
 
 fn what() -> ProcessRefreshKind {

@@ -58,7 +58,7 @@ impl Position {
     }
 
     pub(super) fn encode(&self) -> String {
-        postcard::to_stdvec(self).map(|bytes| URL_SAFE_NO_PAD.encode(bytes)).unwrap_or_default()
+        postcard::to_vec(self).map(|bytes| URL_SAFE_NO_PAD.encode(bytes)).unwrap_or_default()
     }
 }
 

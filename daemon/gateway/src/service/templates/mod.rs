@@ -172,7 +172,7 @@ async fn propose(app: &Arc<App>, call: &Call, idempotency: Idempotency, command:
 /// The caller's key, or one for this call alone: a write that was done and whose answer was lost would
 /// refuse its own repetition as not matching any more.
 fn remembered(call: &Call, body: &[u8], expected: &Expected) -> Idempotency {
-    let expected = postcard::to_stdvec(expected).unwrap_or_default();
+    let expected = postcard::to_vec(expected).unwrap_or_default();
     let body = hash(&[&canonical_json::digest(body), &expected]);
     call.remembered("", body)
 }

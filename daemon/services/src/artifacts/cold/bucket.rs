@@ -36,7 +36,7 @@ pub(super) fn open(
     env: impl Iterator<Item = (String, String)>,
 ) -> anyhow::Result<Arc<dyn ObjectStore>> {
     // The store's client takes the process's; another one that was set before will do as well.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = bravo_common::tls::provider().install_default();
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
         .with_region(&config.region)

@@ -155,7 +155,7 @@ fn pack(group: &Group, first: u64, last: u64) -> anyhow::Result<Option<Packed>> 
             }
         }
     }
-    let body = zstd::bulk::compress(&postcard::to_allocvec(&batches)?, ZSTD_LEVEL)?.into();
+    let body = zstd::bulk::compress(&postcard::to_vec(&batches)?, ZSTD_LEVEL)?.into();
     Ok(Some(Packed { last, stamp, body, chunks }))
 }
 

@@ -110,7 +110,7 @@ impl Staged {
     }
 
     fn put(&mut self, piece: &[Bytes]) -> Result<(), Refusal> {
-        let body = postcard::to_allocvec(piece).map_err(|error| failed(&error))?;
+        let body = postcard::to_vec(piece).map_err(|error| failed(&error))?;
         self.pieces.push(body.len());
         (&*self.file).write_all(&body).map_err(|error| failed(&error))
     }

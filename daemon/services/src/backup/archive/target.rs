@@ -187,7 +187,7 @@ impl Files {
 
     /// Replaces it.
     pub(super) async fn put_head(&self, group: GroupId, head: &Head) -> anyhow::Result<()> {
-        self.put(&head_path(group), postcard::to_allocvec(head)?.into()).await
+        self.put(&head_path(group), postcard::to_vec(head)?.into()).await
     }
 
     /// The newest time that the heads of all groups say can be restored; 0 for none.
@@ -210,7 +210,7 @@ impl Files {
     }
 
     async fn checksum(&self, path: &Path, body: &Bytes) -> anyhow::Result<[u8; blake3::OUT_LEN]> {
-        let about = postcard::to_allocvec(&(self.owner.number, self.owner.partitions, path.to_string()))?;
+        let about = postcard::to_vec(&(self.owner.number, self.owner.partitions, path.to_string()))?;
         let body = body.clone();
         blocking(move || Ok(blake3::Hasher::new().update(&about).update(&body).finalize().into())).await
     }

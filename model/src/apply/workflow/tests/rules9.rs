@@ -142,7 +142,7 @@ fn the_task_that_meets_the_limit_of_events_is_undone() {
         let [a] = world.jobs_of(["a"]);
         let whole = view::workflow(&world.rows, seq).expect("it is there");
         let full = Workflow { events: limits::WORKFLOW_EVENTS_MAX, ..whole };
-        world.rows.insert(table::by_seq(tag::WORKFLOW, seq), postcard::to_stdvec(&full).expect("encoded").into());
+        world.rows.insert(table::by_seq(tag::WORKFLOW, seq), postcard::to_vec(&full).expect("encoded").into());
         world.done(&a, "1");
         assert!(!world.work().contains(&"b".to_owned()));
         assert_eq!(world.status(seq), Status::Failed);
