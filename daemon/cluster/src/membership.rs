@@ -13,7 +13,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use crate::joining::{HELLO_TIMEOUT, PAUSE};
 use crate::members::Member;
 use crate::protocol::{AddMember, Hello, Join, Leave, RemoveMember, Welcome, queries};
-use crate::raft::group::Group;
+use crate::raft::group::{Group, changes_from};
 use crate::raft::voters::CATCH_UP_MAX;
 use crate::router::{CallError, Cluster, Repeat};
 
@@ -30,14 +30,13 @@ pub(crate) async fn follow_members(cluster: Arc<Cluster>) {
     let mut metrics = meta.raft.server_metrics();
     loop {
         let is_current = cluster.staleness_ms(META_GROUP) <= CURRENT_MS;
-        let members: BTreeMap<NodeId, Member> = {
-            let metrics = metrics.borrow_and_update();
-            metrics.membership_config.nodes().map(|(id, member)| (*id, member.clone())).collect()
-        };
+        let told = metrics.borrow_and_update().clone();
+        let members: BTreeMap<NodeId, Member> =
+            told.membership_config.nodes().map(|(id, member)| (*id, member.clone())).collect();
         if !members.is_empty() {
             cluster.set_members(members, is_current);
         }
-        if let Ok(Err(_)) = tokio::time::timeout_at(next_beat(CURRENT_LOOK), metrics.changed()).await {
+        if let Ok(false) = tokio::time::timeout_at(next_beat(CURRENT_LOOK), changes_from(&mut metrics, &told)).await {
             return;
         }
     }

@@ -67,6 +67,17 @@ async fn a_snapshot_goes_on_where_it_broke_off_though_there_are_newer_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_goes_on_where_it_broke_off_though_the_leader_has_no_majority_without_it() {
+    let (mut nodes, links) = start().await;
+    let [leader, other, late] = leave_one_behind(&nodes, &links).await;
+    let covered = nodes.group(leader).log_status().snapshot;
+    nodes.0.stop_node(other).await;
+    with_breaks(&links, late, || nodes.group(late).replica.applied() >= covered, async || {}).await;
+    let is_followed = |node| nodes.group(node).quorum_silence().is_some_and(|silence| silence < Duration::from_secs(1));
+    until("there is a majority again", || is_followed(leader) || is_followed(late)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_was_restarted_amid_a_snapshot_is_sent_a_whole_one() {
     let (mut nodes, links) = start().await;
     let [leader, _, late] = leave_one_behind(&nodes, &links).await;

@@ -13,6 +13,8 @@ use bravo_model::{Envelope, Reply};
 use bravo_storage::log::GroupLog;
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
+use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Raft, RaftMetrics};
 
 use super::log::RaftLog;
@@ -84,9 +86,9 @@ impl Group {
         options: GroupOptions,
         tasks: &Tasks,
     ) -> anyhow::Result<Self> {
-        let machine = Machine::new(replica.clone(), options.snapshots);
-        let newest = machine.newest();
         let raft_log = RaftLog::paced(log.clone(), replica.leadership.followers.clone());
+        let machine = Machine::new(replica.clone(), raft_log.clone(), options.snapshots);
+        let newest = machine.newest();
         let raft = Raft::new(replica.node, options.raft, network, raft_log, machine);
         let raft = guarded(tasks, replica.group, raft).await?;
         let proposer = Proposer::start(raft.clone(), replica.clone(), options.proposer, tasks);
@@ -214,6 +216,24 @@ impl Group {
         let why = self.metrics().running_state.err().map_or_else(|| "its core ended".into(), |fatal| fatal.to_string());
         format!("{} stopped: {why}", group_name(self.replica.group))
     }
+}
+
+/// Waits for another vote, role, leader or membership than those `seen`; false if the group ends. openraft also tells of each word from
+/// the leader.
+pub(crate) async fn changes_from(
+    metrics: &mut WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    seen: &RaftServerMetrics<TypeConfig>,
+) -> bool {
+    let standing = |of: &RaftServerMetrics<TypeConfig>| {
+        let members = [&of.membership_config, &of.committed_membership_config].map(|members| *members.log_id());
+        (of.vote, of.state, of.current_leader, members)
+    };
+    while metrics.changed().await.is_ok() {
+        if standing(&metrics.borrow_and_update()) != standing(seen) {
+            return true;
+        }
+    }
+    false
 }
 
 #[expect(clippy::disallowed_methods, reason = "the one borrow, over when what is looked for is found")]

@@ -1,6 +1,6 @@
 //! Heartbeats and elections of all groups of a node, on one clock.
 //!
-//! openraft would run a clock for each group, some 25 times a second; with those disabled, the heartbeats of
+//! openraft would run timers for each group; with those disabled, the heartbeats of
 //! all groups leave together and share packets, and an idle node sleeps. A follower that hears nothing from
 //! its leader asks for an election (with a pre-vote) after a silence that it draws for itself. The draws of a
 //! group's voters do not overlap, so that two of them rarely stand against each other; who draws the

@@ -17,7 +17,7 @@ use super::replica::Replica;
 use crate::raft_types::alias::AppendRequest;
 
 /// Of committed entries that came in large requests, about so many bytes wait to be applied. Of small requests openraft lets
-/// only a thousand wait.
+/// only two thousand wait.
 const UNAPPLIED_BYTES_MAX: usize = 16 << 20;
 /// After so long without progress, as many bytes are taken again. So a replica that is being repaired still helps to commit.
 const STALL_MAX: Duration = Duration::from_secs(1);

@@ -32,6 +32,22 @@ pub(super) struct Lagging {
     purged: AtomicU64,
 }
 
+/// A snapshot under way, which is forgotten if it fails or is given up.
+struct Transfer<'a> {
+    lagging: &'a Lagging,
+    node: NodeId,
+    at: (u64, u64),
+    has_arrived: bool,
+}
+
+impl Drop for Transfer<'_> {
+    fn drop(&mut self) {
+        if !self.has_arrived {
+            self.lagging.sent.lock().retain(|to, sent| (*to, *sent) != (self.node, self.at));
+        }
+    }
+}
+
 impl Lagging {
     /// Whether a follower could go on with the log after a snapshot that ends with this entry.
     pub(super) fn has_entries_after(&self, index: u64) -> bool {
@@ -46,7 +62,8 @@ impl Lagging {
         sending: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         self.sent.lock().insert(node, (term, index));
-        sending.await.inspect_err(|_| self.sent.lock().retain(|to, sent| (*to, *sent) != (node, (term, index))))
+        let mut transfer = Transfer { lagging: self, node, at: (term, index), has_arrived: false };
+        sending.await.inspect(|_| transfer.has_arrived = true)
     }
 
     /// A follower's answers, which end with `last` when the log ceases to wait for it. openraft purges nothing that a stream

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::clock::Progress;
-use super::group::Group;
+use super::group::{Group, changes_from};
 use super::moment::Moment;
 use super::replica::Replica;
 use crate::raft_types::stored::Vote;
@@ -223,7 +223,7 @@ impl Group {
             replica.set_leader(leader, now_term);
             let has_ended = tokio::select! {
                 biased;
-                changed = metrics.changed() => changed.is_err(),
+                changed = changes_from(&mut metrics, &told) => !changed,
                 _ = findings.changed() => false,
                 () = tokio::time::sleep(LOOK_AGAIN), if is_early => {
                     tracing::debug!(group = replica.group, state = ?told.state, ?leader, "looking again who leads");

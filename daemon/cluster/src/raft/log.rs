@@ -8,11 +8,12 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bravo_model::planted::Bug;
 use bravo_storage::log::{GroupLog, LogError, LogPoint, Record};
 use bytes::{BufMut, Bytes, BytesMut};
-use futures_util::{Stream, stream};
+use futures_util::{Stream, StreamExt, stream};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 
@@ -27,6 +28,8 @@ const MEMBERSHIP: u8 = 0xff;
 
 /// Most bytes that one read returns, to replicate or to apply them.
 const READ_BYTES_MAX: usize = 4 << 20;
+/// Most bytes of commands that are held between reading and applying them.
+const AHEAD_BYTES_MAX: usize = 2 * READ_BYTES_MAX;
 
 /// The log of one group.
 #[derive(Clone)]
@@ -34,6 +37,8 @@ pub struct RaftLog {
     log: GroupLog,
     /// Is told what is on disk.
     followers: Arc<Followers>,
+    /// Bytes of commands that were read to be applied, and are not yet.
+    ahead: Arc<AtomicUsize>,
 }
 
 impl RaftLog {
@@ -44,7 +49,7 @@ impl RaftLog {
 
     /// The same for a group that runs, whose followers are paced by what this node has on disk.
     pub(super) fn paced(log: GroupLog, followers: Arc<Followers>) -> Self {
-        Self { log, followers }
+        Self { log, followers, ahead: Arc::default() }
     }
 
     /// Entries from this one on, some of them; none at the end.
@@ -61,6 +66,31 @@ impl RaftLog {
     pub fn committed(&self) -> io::Result<Option<LogId>> {
         let Some(bytes) = self.log.committed() else { return Ok(None) };
         Ok(unpack::<Option<stored::LogId>>(&bytes)?.map(Into::into))
+    }
+
+    /// Leaves the commands of an entry out, if enough of them wait to be applied.
+    async fn hold(&self, mut entry: LogEntry) -> LogEntry {
+        if let EntryPayload::Normal(Batch(commands)) = &mut entry.payload {
+            let with = |ahead: usize| Some(ahead + commands.len()).filter(|all| *all <= AHEAD_BYTES_MAX);
+            if self.ahead.try_update(Ordering::Relaxed, Ordering::Relaxed, with).is_err() {
+                *commands = Bytes::new();
+                tokio::task::yield_now().await;
+            }
+        }
+        entry
+    }
+
+    /// An entry of `entries_stream` whose turn has come, with its commands.
+    pub(super) fn whole(&self, entry: LogEntry) -> io::Result<LogEntry> {
+        let EntryPayload::Normal(Batch(commands)) = &entry.payload else { return Ok(entry) };
+        if !commands.is_empty() {
+            // At a start openraft reads by other means too.
+            self.ahead.update(Ordering::Relaxed, Ordering::Relaxed, |ahead| ahead.saturating_sub(commands.len()));
+            return Ok(entry);
+        }
+        let index = entry.log_id.index;
+        let read = self.read(index..=index, usize::MAX)?.pop().filter(|read| read.log_id == entry.log_id);
+        read.ok_or_else(|| io::Error::other(format!("entry {index} is not in the log")))
     }
 
     fn read(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
@@ -97,12 +127,14 @@ impl RaftLogReader<TypeConfig> for RaftLog {
         self.read(range, usize::MAX)
     }
 
-    /// What is to be applied, which for a node that catches up may be gigabytes. openraft would read them at once.
+    /// What is to be applied, which for a node that catches up may be gigabytes. openraft collects all of it first, so most commands
+    /// are left out until [`Self::whole`] reads them again.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<LogEntry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        stream::iter(self.in_parts(indexes(range)))
+        let log = &*self;
+        stream::iter(log.in_parts(indexes(range))).then(move |entry| async move { Ok(log.hold(entry?).await) })
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<LogEntry>, io::Error> {
@@ -231,7 +263,6 @@ fn to_io(error: LogError) -> io::Error {
 mod tests {
     use bravo_storage::log::testing::MemDisk;
     use bravo_storage::log::{LogOptions, SharedLog};
-    use futures_util::StreamExt;
 
     use super::*;
 
@@ -254,6 +285,24 @@ mod tests {
         let mut log = log();
         for (range, expected) in [(2..9, 2..9), (8..100, 8..11), (5..5, 0..0), (11..12, 0..0)] {
             assert_eq!(all(log.entries_stream(range).await).await, expected.map(Some).collect::<Vec<_>>());
+        }
+    }
+
+    #[tokio::test]
+    async fn few_bytes_wait_to_be_applied_however_many_entries_do_and_each_is_whole_in_its_turn() {
+        let (mut log, size) = (log(), crate::raft::pace::size);
+        for _ in 0..2 {
+            let mut waiting: Vec<LogEntry> = Vec::new();
+            for range in [1..2, 2..10, 10..11] {
+                waiting.extend(log.entries_stream(range).await.map(Result::unwrap).collect::<Vec<_>>().await);
+            }
+            assert_eq!(waiting.iter().map(size).sum::<usize>(), AHEAD_BYTES_MAX);
+            let applied = waiting.into_iter().map(|entry| log.whole(entry).unwrap());
+            assert!(
+                applied
+                    .map(|entry| (entry.log_id.index, size(&entry)))
+                    .eq((1..=10).map(|index| (index, READ_BYTES_MAX / 4)))
+            );
         }
     }
 

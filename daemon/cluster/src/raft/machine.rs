@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedMutexGuard;
 
+use super::log::RaftLog;
 use super::long_view::LongView;
 use super::replica::{Replica, Tracer};
 use super::strides::Pauses;
@@ -41,6 +42,7 @@ const FIRST_BYTES: u64 = 1 << 20;
 /// The state machine of one group on this node.
 pub struct Machine {
     replica: Arc<Replica>,
+    log: RaftLog,
     snapshots: PathBuf,
     applied: Option<LogId>,
     membership: StoredMembership,
@@ -95,9 +97,18 @@ impl Drop for Whole<'_> {
 
 impl Machine {
     /// An empty state machine; openraft fills it from the snapshot in `snapshots` and the log.
-    pub fn new(replica: Arc<Replica>, snapshots: PathBuf) -> Self {
+    pub fn new(replica: Arc<Replica>, log: RaftLog, snapshots: PathBuf) -> Self {
         let (newest, put_off, healing) = Default::default();
-        Self { replica, snapshots, applied: None, membership: StoredMembership::default(), newest, put_off, healing }
+        Self {
+            replica,
+            log,
+            snapshots,
+            applied: None,
+            membership: StoredMembership::default(),
+            newest,
+            put_off,
+            healing,
+        }
     }
 
     /// The newest snapshot, now and later.
@@ -232,6 +243,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 pauses.take().await;
             }
             let (entry, responder) = next?;
+            let entry = self.log.whole(entry)?;
             let log_id = entry.log_id;
             let answer = match entry.payload {
                 EntryPayload::Blank => Applied(Vec::new()),

@@ -11,7 +11,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{SnapshotResponse, TransferLeaderResponse};
-use openraft::{AnyError, OptionalSend};
+use openraft::{AnyError, AsyncRuntime, OptionalSend};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::moment::Moment;
 use super::pace::{pace, size};
@@ -24,6 +25,7 @@ use crate::raft_types::TypeConfig;
 use crate::raft_types::alias::{
     AppendRequest, AppendResult, RpcError, Snapshot, TransferRequest, Vote, VoteRequest, VoteResponse,
 };
+use crate::raft_types::runtime::Runtime;
 use crate::raft_types::stored;
 use crate::raft_types::stored::messages::taken;
 use crate::transport::mux::Mux;
@@ -55,6 +57,7 @@ impl NetworkFactory {
             replica: self.replica.clone(),
             mode,
             stream: None,
+            transfer: None,
         }
     }
 }
@@ -79,6 +82,8 @@ enum Mode {
     Heartbeats,
 }
 
+type Transfer = AbortOnDropHandle<Result<Vote, Streaming>>;
+
 /// One group's client of one peer.
 pub struct Network {
     node: NodeId,
@@ -86,6 +91,9 @@ pub struct Network {
     replica: Arc<Replica>,
     mode: Mode,
     stream: Option<Mux>,
+    /// The snapshot under way, by term and last entry. A leader without a majority drops its call and makes it again later, while
+    /// this very snapshot may be what brings the majority back. So the transfer goes on meanwhile.
+    transfer: Option<((u64, u64), Transfer)>,
 }
 
 impl Network {
@@ -129,7 +137,7 @@ impl Network {
         input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
     ) -> Result<impl Stream<Item = Result<AppendResult, RpcError>>, RpcError> {
         let mut input = input.fuse();
-        // openraft pauses after a failure when it is asked for the next request. Failing before that would be a busy loop.
+        // No connection is asked for before there is something to send.
         let first = input.next().await;
         let (stream, input) = (self.append_stream().await?, stream::iter(first).chain(input));
         let replica = self.replica.clone();
@@ -140,6 +148,7 @@ impl Network {
         let requests = input.map(move |request| {
             let (term, at) = (request.vote.leader_id.term, Moment::now());
             let bytes = request.entries.iter().map(size).sum();
+            request.entries.last().into_iter().for_each(|last| replica.leadership.followers.sent(node, last.log_id));
             let append = Append { request: request.into(), now: replica.clock.tell() };
             let sent = transport::pack(&append).and_then(|body| stream.send(body));
             let replica = replica.clone();
@@ -223,14 +232,21 @@ impl RaftNetworkV2<TypeConfig> for Network {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, Streaming> {
         let at = (vote.leader_id.term, snapshot.snapshot.name().index);
-        let outgoing = Outgoing { node: self.node, peer: &self.peer, replica: &self.replica, vote, snapshot };
-        let sending = async {
-            tokio::select! {
-                closed = cancel => Err(StreamingError::Closed(closed)),
-                sent = outgoing.send() => sent.map(SnapshotResponse::new),
-            }
+        self.transfer.take_if(|(of, _)| *of != at);
+        let (_, transfer) = self.transfer.get_or_insert_with(|| {
+            let (node, peer, replica) = (self.node, self.peer.clone(), self.replica.clone());
+            let sending = Runtime::spawn(async move {
+                let outgoing = Outgoing { node, peer: &peer, replica: &replica, vote, snapshot };
+                replica.lagging.while_sending(node, at, outgoing.send()).await
+            });
+            (at, AbortOnDropHandle::new(sending))
+        });
+        let sent = tokio::select! {
+            closed = cancel => return Err(StreamingError::Closed(closed)),
+            sent = transfer => sent,
         };
-        self.replica.lagging.while_sending(self.node, at, sending).await
+        self.transfer = None;
+        sent.map_err(|ended| StreamingError::Network(NetworkError::new(&ended)))?.map(SnapshotResponse::new)
     }
 
     async fn transfer_leader(

@@ -60,6 +60,8 @@ struct Inner {
     voters: Vec<NodeId>,
     /// The last entry that each of them has on disk.
     has: BTreeMap<NodeId, LogId>,
+    /// The last entry that each was sent and has not answered, and since when it has answered none.
+    owes: BTreeMap<NodeId, (LogId, Instant)>,
     /// The last entry that this node has on disk.
     synced: Option<LogId>,
     /// Since when.
@@ -86,10 +88,24 @@ impl Followers {
         self.inner.lock().voters = others;
     }
 
+    /// The node is sent entries up to this one.
+    pub(super) fn sent(&self, node: NodeId, last: LogId) {
+        self.inner.lock().owes.entry(node).or_insert_with(|| (last, Instant::now())).0 = last;
+    }
+
+    /// For how long the node has answered none of the entries that it owes. One whose disk hangs still answers heartbeats.
+    pub(super) fn stalled_for(&self, node: NodeId) -> Duration {
+        self.inner.lock().owes.get(&node).map_or(Duration::ZERO, |(_, since)| since.elapsed())
+    }
+
     /// The node has this entry on disk, and said whether anybody reads its replica.
     pub(super) fn answered(&self, node: NodeId, has: LogId, is_unread: bool) {
         let mut inner = self.inner.lock();
         inner.has.insert(node, has);
+        match inner.owes.get_mut(&node) {
+            Some((last, since)) if *last > has => *since = Instant::now(),
+            _ => drop(inner.owes.remove(&node)),
+        }
         if is_unread {
             inner.unread.insert(node)
         } else {

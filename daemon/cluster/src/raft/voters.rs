@@ -58,11 +58,12 @@ impl Group {
         ALIVE_WITHIN_MIN.max(3 * Duration::from_millis(self.raft.config().heartbeat_interval))
     }
 
-    /// Whether the node answered a heartbeat lately.
+    /// Whether the node answered a heartbeat lately, and the entries that it was sent.
     fn is_alive(&self, node: NodeId) -> bool {
         let metrics = self.metrics();
         let heard = metrics.heartbeat.as_ref().and_then(|beats| beats.get(&node)).and_then(|at| at.as_ref());
         heard.is_some_and(|at| at.elapsed() < self.alive_within())
+            && self.replica.leadership.followers.stalled_for(node) < self.alive_within()
     }
 
     /// At the leader: whether the node could take over without a pause.

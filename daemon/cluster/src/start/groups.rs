@@ -126,7 +126,7 @@ fn raft_config(config: &Config) -> anyhow::Result<openraft::Config> {
         enable_tick: false,
         enable_elect: false,
         enable_pre_vote: Some(true),
-        // A leader without a majority pauses its heartbeats for this long now and then. Otherwise the followers that
+        // A leader without a majority pauses its heartbeats and entries for this long now and then. Otherwise the followers that
         // still hear it would never vote for a node that reaches a majority. Time for two elections.
         quorum_loss_probe_interval: Some(2 * raft.election_timeout_max_ms),
         // The node decides by bytes when a snapshot is due; see `raft::maintenance`.

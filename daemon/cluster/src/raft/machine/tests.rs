@@ -1,5 +1,7 @@
 use bravo_model::command::NewJob;
 use bravo_model::{Command, Envelope, Name, Payload};
+use bravo_storage::log::testing::MemDisk;
+use bravo_storage::log::{LogOptions, SharedLog};
 use bravo_storage::state::StateOptions;
 
 use super::*;
@@ -18,7 +20,8 @@ async fn a_replica_keeps_more_beyond_its_budget_while_it_starts_than_afterwards(
         ..StateOptions::default()
     };
     let replica = replica_with(dir.path(), options).await;
-    let machine = Machine::new(replica.clone(), dir.path().into());
+    let log = SharedLog::open_on(Arc::new(MemDisk::new()), LogOptions::default()).unwrap();
+    let machine = Machine::new(replica.clone(), RaftLog::new(log.group(1)), dir.path().into());
     let name = Name::parse("name", "q").unwrap();
     let job = NewJob::new(name.clone(), name, Payload { json: false, bytes: vec![7; 1_000].into() });
     let batch = Batch::encode(1, &[Envelope::plain(Command::Enqueue(vec![job; 4])).encode()]);

@@ -18,6 +18,22 @@ pub(in crate::raft) fn request(index: u64, committed: u64) -> AppendRequest {
 }
 
 #[test]
+fn a_follower_is_stalled_from_its_last_answer_on_while_it_owes_entries() {
+    let (followers, moment) = (Followers::default(), Duration::from_millis(2));
+    followers.sent(2, id(5));
+    std::thread::sleep(moment);
+    followers.sent(2, id(6));
+    assert!(followers.stalled_for(2) >= moment && followers.stalled_for(3).is_zero());
+    let before = Instant::now();
+    followers.answered(2, id(5), false);
+    std::thread::sleep(moment);
+    let stalled = followers.stalled_for(2);
+    assert!(stalled >= moment && stalled <= before.elapsed());
+    followers.answered(2, id(6), false);
+    assert!(followers.stalled_for(2).is_zero());
+}
+
+#[test]
 fn a_leader_is_followed_since_a_majority_of_each_set_of_voters_got_what_it_answered() {
     let (followers, start) = (Followers::default(), Moment::now() - Duration::from_secs(10));
     let at = |seconds| start + Duration::from_secs(seconds);
