@@ -237,7 +237,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
             let (node, peer, replica) = (self.node, self.peer.clone(), self.replica.clone());
             let sending = Runtime::spawn(async move {
                 let outgoing = Outgoing { node, peer: &peer, replica: &replica, vote, snapshot };
-                replica.lagging.while_sending(node, at, outgoing.send()).await
+                let sent = replica.lagging.while_sending(node, at, outgoing.send()).await;
+                sent.inspect(|_| replica.leadership.followers.took_snapshot(node))
             });
             (at, AbortOnDropHandle::new(sending))
         });

@@ -93,6 +93,11 @@ impl Followers {
         self.inner.lock().owes.entry(node).or_insert_with(|| (last, Instant::now())).0 = last;
     }
 
+    /// The node has taken a snapshot, in place of the entries that it was sent.
+    pub(super) fn took_snapshot(&self, node: NodeId) {
+        self.inner.lock().owes.remove(&node);
+    }
+
     /// For how long the node has answered none of the entries that it owes. One whose disk hangs still answers heartbeats.
     pub(super) fn stalled_for(&self, node: NodeId) -> Duration {
         self.inner.lock().owes.get(&node).map_or(Duration::ZERO, |(_, since)| since.elapsed())

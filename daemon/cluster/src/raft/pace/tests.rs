@@ -31,6 +31,10 @@ fn a_follower_is_stalled_from_its_last_answer_on_while_it_owes_entries() {
     assert!(stalled >= moment && stalled <= before.elapsed());
     followers.answered(2, id(6), false);
     assert!(followers.stalled_for(2).is_zero());
+    followers.sent(2, id(7));
+    followers.took_snapshot(2);
+    std::thread::sleep(moment);
+    assert!(followers.stalled_for(2).is_zero(), "in a quiet group no entry may follow");
 }
 
 #[test]
