@@ -7,5 +7,5 @@ rust=$(scripts/rust-for.sh "$target") || {
     [ $? = 3 ] && echo "left out: the check for macOS" && exit
     exit 1
 }
-PATH=$rust:$PATH CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
+PATH=$rust:$PATH CC_aarch64_apple_darwin=true CXX_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
     cargo check --locked --ignore-rust-version --target "$target"
