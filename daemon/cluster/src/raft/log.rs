@@ -128,7 +128,7 @@ impl RaftLogReader<TypeConfig> for RaftLog {
     }
 
     /// What is to be applied, which for a node that catches up may be gigabytes. openraft collects all of it first, so most commands
-    /// are left out until [`Self::whole`] reads them again.
+    /// are left out until `whole` reads them again.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<LogEntry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
