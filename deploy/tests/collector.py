@@ -2,8 +2,10 @@
 
 import json
 import re
+import time
 import urllib.request
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +13,8 @@ import programs
 from nodes import Nodes
 
 TRACE, CALLER = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
+# Seconds. Nodes look each second whether to hand a partition over.
+SETTLED_AFTER = 3
 
 
 def a_collector_reads_all_three_signals_over_grpc(stack: ExitStack, folder: Path) -> None:
@@ -37,14 +41,15 @@ def collect(stack: ExitStack, folder: Path, protocol: str) -> None:
     }
     with ExitStack() as running:
         port = Nodes(running, folder, env=settings).ports[0]
+        until_leaders_stay(folder)
         tasks, metadata = [{"id": "pack", "queue": "steps"}], {"traceparent": f"00-{TRACE}-{CALLER}-01"}
         workflow = post(port, "workflows", {"name": "order", "tasks": tasks, "metadata": metadata})["id"]
         job = post(port, "queues/steps/lease", {"worker_id": "ann", "wait_ms": 20_000})["jobs"][0]
         post(port, "jobs/ack", {"acks": [{"id": job["id"], "lease_token": job["lease_token"]}]})
         expected = ["Body: Str(starting)", "Name: api_request_duration_seconds", ": workflow-execution"]
-        # If the leader changes meanwhile, two nodes send these, in any order.
         expected += [f": {span} steps" for span in ("enqueue", "wait", "process", "ack")]
-        programs.until(str(expected), lambda: all(text in log.read_text(encoding="utf-8") for text in expected))
+        for text in expected:
+            programs.until(f"{text!r} at the collector", partial(has, log, text))
     printed = log.read_text(encoding="utf-8")
     found = re.findall(r"Trace ID +: (\w+)\n +Parent ID +: (\w+)\n +ID +: (\w+)\n +Name +: (.+)", printed)
     assert {trace for trace, *_ in found} == {TRACE}, found
@@ -58,6 +63,25 @@ def collect(stack: ExitStack, folder: Path, protocol: str) -> None:
     }, found
     for attribute in f"id: Str({workflow})", "type: Str(custom)", "status: Str(succeeded)", "tasks_completed: Int(1)":
         assert f"workflow.{attribute}" in printed, attribute
+
+
+def until_leaders_stay(folder: Path) -> None:
+    """A new cluster spreads its leaders, and a span that ends amid a handover may be lost."""
+
+    def changes() -> int:
+        return sum(log.read_text(encoding="utf-8").count("leader changed") for log in folder.glob("[123].log"))
+
+    def stay() -> bool:
+        before = changes()
+        time.sleep(SETTLED_AFTER)
+        return changes() == before > 0
+
+    programs.until("leaders that stay", stay)
+
+
+def has(log: Path, text: str) -> bool:
+    """Whether the collector has printed it."""
+    return text in log.read_text(encoding="utf-8")
 
 
 def post(port: int, path: str, body: object) -> Any:

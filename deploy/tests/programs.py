@@ -14,6 +14,7 @@ Found = TypeVar("Found")
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILT = (ROOT / os.environ.get("CARGO_TARGET_DIR", "target")).resolve() / "debug"
+GIVEN: set[int] = set()
 
 
 def missing(names: list[str]) -> list[str]:
@@ -36,11 +37,14 @@ def output(*command: str) -> str:
 
 
 def free_port() -> int:
-    """A port of this machine that nobody has."""
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        port: int = listener.getsockname()[1]
-        return port
+    """A port of this machine that nobody has, and that was not given before: its program may not have taken it yet."""
+    while True:
+        with socket.socket() as listener:
+            listener.bind(("127.0.0.1", 0))
+            port: int = listener.getsockname()[1]
+        if port not in GIVEN:
+            GIVEN.add(port)
+            return port
 
 
 def start(
