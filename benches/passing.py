@@ -22,6 +22,8 @@ RUNS_AT_A_TIME = 20
 FOR_HOSTS = Kind(lambda number: {"requirements": {"host": f"h{number % PROJECTS}"}})
 WORK_S = 0.02
 ASKS = 200
+KEYS = 10
+SLOTS = 8
 
 
 def until_leased(cluster: Cluster, fields: Json, labels: dict[str, str]) -> str:
@@ -38,6 +40,13 @@ def until_leased(cluster: Cluster, fields: Json, labels: dict[str, str]) -> str:
 def key(cluster: Cluster, jobs: int) -> None:
     fill(cluster, KINDS["limited"], range(jobs))
     print(f"behind {jobs} jobs of one concurrency key: {until_leased(cluster, {}, {})}", flush=True)
+
+
+def slots(cluster: Cluster, jobs: int) -> None:
+    cluster.bravo("queue", "put", QUEUE, "--max-ready", 1_000_000_000, "--concurrency-per-key", SLOTS)
+    fill(cluster, Kind(lambda number: {"concurrency_key": f"k{number % KEYS}"}), range(jobs))
+    waited = until_leased(cluster, {}, {})
+    print(f"behind {jobs} jobs of {KEYS} concurrency keys with {SLOTS} slots: {waited}, {cluster.memory_mib()} MiB")
 
 
 def hosts(cluster: Cluster, jobs: int) -> None:
@@ -86,7 +95,7 @@ def journals(cluster: Cluster, jobs: int) -> None:
     observe(cluster, NEIGHBOUR, f"{runs} runs of {STEPS} steps are purged", lambda: sweep(cluster, "purge"))
 
 
-CASES = {"key": key, "hosts": hosts, "deadlines": deadlines, "journals": journals}
+CASES = {"key": key, "slots": slots, "hosts": hosts, "deadlines": deadlines, "journals": journals}
 
 
 def main() -> None:

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::hint::black_box;
 
 use bravo_benches::{enqueue, job, name};
-use bravo_model::command::{Ack, Lease, ListFilter, NewJob, When};
+use bravo_model::command::{Ack, Lease, ListFilter, NewJob, QueueDefinition, When};
 use bravo_model::rules::{self, Rules};
-use bravo_model::{Command, Entry, Envelope, Key, Reply, Value, apply, limits, view};
+use bravo_model::{Command, Entry, Envelope, Key, QueueConfig, Reply, Value, apply, limits, row, view};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 
 const JOBS: u32 = 64;
@@ -127,9 +127,15 @@ fn marks(c: &mut Criterion) {
     group.finish();
 }
 
-fn with_backlog(rules: u32, new: impl Fn(u32) -> NewJob) -> Rows {
+fn keyed(key: u32) -> NewJob {
+    NewJob { concurrency_key: Some(key.to_string()), ..job(256) }
+}
+
+fn with_backlog(rules: u32, slots: u32, new: impl Fn(u32) -> NewJob) -> Rows {
     let mut rows = Rows::new();
     one(&mut rows, 1_000, Command::Raise(Rules::of_number(rules)));
+    let config = QueueConfig { concurrency_per_key: slots, ..QueueConfig::default() };
+    one(&mut rows, 1_000, Command::SetQueue(QueueDefinition { version: 1, config, ..row::undefined(name("bench")) }));
     for first in (0..BACKLOG).step_by(1_000) {
         one(&mut rows, 1_000, Command::Enqueue((first..first + 1_000).map(&new).collect()));
     }
@@ -148,13 +154,12 @@ fn passing(c: &mut Criterion) {
     let mut group = c.benchmark_group("passing");
     group.sample_size(10);
     let host = |n: u32| BTreeMap::from([("host".to_owned(), n.to_string())]);
-    let keyed = |key: u32| NewJob { concurrency_key: Some(key.to_string()), ..job(256) };
     let asker = Lease { labels: host(7), ..Lease::new(name("bench"), name("worker"), JOBS) };
     for rules in [rules::CLASS_SEARCH - 1, rules::CLASS_SEARCH] {
         for (what, mut rows, requirements) in [
-            ("20,000 hosts", with_backlog(rules, |n| NewJob { requirements: host(n + 8), ..job(256) }), host(7)),
-            ("2 hosts", with_backlog(rules, |n| NewJob { requirements: host(n % 2), ..job(256) }), host(7)),
-            ("20,000 jobs of a key", with_backlog(rules, |_| keyed(0)), BTreeMap::new()),
+            ("20,000 hosts", with_backlog(rules, 1, |n| NewJob { requirements: host(n + 8), ..job(256) }), host(7)),
+            ("2 hosts", with_backlog(rules, 1, |n| NewJob { requirements: host(n % 2), ..job(256) }), host(7)),
+            ("20,000 jobs of a key", with_backlog(rules, 1, |_| keyed(0)), BTreeMap::new()),
         ] {
             one(&mut rows, 1_000, Command::Enqueue(vec![NewJob { requirements, ..job(256) }]));
             group.bench_function(format!("{what}, rules {rules}"), |b| {
@@ -162,11 +167,38 @@ fn passing(c: &mut Criterion) {
             });
         }
         group.bench_function(format!("enqueue 20,000 with a key each, rules {rules}"), |b| {
-            b.iter_with_large_drop(|| with_backlog(rules, keyed));
+            b.iter_with_large_drop(|| with_backlog(rules, 1, keyed));
         });
     }
     group.finish();
 }
 
-criterion_group!(all, benches, ticks, delays, marks, passing);
+/// What chains spare a lease that meets saturated keys, and what they cost where none is saturated.
+fn chains(c: &mut Criterion) {
+    let mut group = c.benchmark_group("chains");
+    group.sample_size(10);
+    let asker = Lease::new(name("bench"), name("worker"), JOBS);
+    for rules in [rules::CHAINS - 1, rules::CHAINS] {
+        let backlog = |slots, keys: u32| with_backlog(rules, slots, |n| keyed(n % keys));
+        let mut saturated = backlog(8, 1);
+        one(&mut saturated, 1_000, Command::Enqueue(vec![job(256)]));
+        group.bench_function(format!("pass 20,000 jobs of a key with 8 slots, rules {rules}"), |b| {
+            b.iter_batched_ref(|| saturated.clone(), |rows| lease_until(rows, &asker), BatchSize::PerIteration);
+        });
+        for (keys, whose) in [(1, "one key"), (BACKLOG, "a key each")] {
+            group.bench_function(format!("enqueue 20,000 of {whose}, rules {rules}"), |b| {
+                b.iter_with_large_drop(|| backlog(BACKLOG, keys));
+            });
+            let rows = backlog(BACKLOG, keys);
+            group.bench_function(format!("lease 20,000 of {whose}, rules {rules}"), |b| {
+                let lease_all =
+                    |rows: &mut Rows| (0..BACKLOG.div_ceil(JOBS)).for_each(|_| _ = one(rows, 2_000, lease()));
+                b.iter_batched_ref(|| rows.clone(), lease_all, BatchSize::PerIteration);
+            });
+        }
+    }
+    group.finish();
+}
+
+criterion_group!(all, benches, ticks, delays, marks, passing, chains);
 criterion_main!(all);

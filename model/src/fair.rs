@@ -139,17 +139,22 @@ impl State<'_> {
 
     /// Counts a job into or out of the ready order of its lane.
     pub(crate) fn lane_open(&mut self, queue: u32, id: u64, priority: u8, up: bool) {
+        self.lane_open_by(queue, id, priority, 1, up);
+    }
+
+    /// The same for so many jobs.
+    pub(crate) fn lane_open_by(&mut self, queue: u32, id: u64, priority: u8, jobs: u64, up: bool) {
         let comes_back =
             if up { self.lane(queue, id).filter(|lane| !lane.is_active()).map(|lane| lane.class) } else { None };
         let floor = comes_back.map_or(0, |class| self.floor(queue, class));
         self.change(queue, id, |lane| {
             lane.vtime = lane.vtime.max(floor);
             if let Some(open) = lane.open.get_mut(usize::from(priority)) {
-                row::step(open, up);
+                row::step_by(open, jobs, up);
             }
         });
         if let Some(open) = self.stats(queue).open.get_mut(usize::from(priority)) {
-            row::step(open, up);
+            row::step_by(open, jobs, up);
         }
         if !up {
             self.drop_if_spent(queue, id);

@@ -2,6 +2,7 @@
 //! the rows of the record as it was, put those of the record as it is. The invariants check the same.
 
 use crate::Time;
+use crate::chain;
 use crate::fair::sticky_slot;
 use crate::job::{Job, JobState, Place};
 use crate::table::{self, H16, tag};
@@ -28,7 +29,7 @@ pub(crate) struct Footprint {
     pub(crate) state: Option<Key>,
     /// DUE.
     pub(crate) due: Option<Key>,
-    /// READY or PARKED.
+    /// READY, PARKED or CHAINED.
     pub(crate) place: Option<Key>,
     /// TURN.
     pub(crate) turn: Option<Key>,
@@ -48,6 +49,7 @@ impl Footprint {
                 Place::Parked => {
                     hashes.concurrency.map(|hash| table::parked(queue, &hash, job.priority, job.ready_seq))
                 }
+                Place::Chained => chain::key_of(job, hashes).map(|chain| table::chained(&chain, job.ready_seq)),
                 Place::Behind | Place::Nowhere => None,
             },
             turn: match hashes.order {

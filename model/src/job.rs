@@ -248,10 +248,12 @@ pub enum Place {
     Parked,
     /// Behind another job of its order key.
     Behind,
+    /// In a chain of its concurrency key, with which it is in the ready order or parked.
+    Chained,
 }
 
 impl Place {
-    /// Whether the job is in the ready order, where a lease meets it.
+    /// Whether the job is in the ready order by itself, where a lease meets it.
     pub const fn is_open(self) -> bool {
         matches!(self, Self::Open | Self::Returned)
     }

@@ -1,12 +1,11 @@
-//! Keeps a long backlog of one concurrency key out of the ready order.
+//! Tells which concurrency keys have a long backlog in the ready order.
 //!
 //! A lease parks the jobs of a saturated key one by one, and gets to no other job meanwhile. Where no worker came for a while, those
-//! could be millions. So more jobs of a key with a backlog are parked as they come.
+//! could be millions. So more jobs of a key with a backlog go into a [chain](crate::chain). One job in 64 is counted, so that a
+//! backlog with a key for each job has few rows here.
 //!
-//! Parked jobs count in no estimate and take no turns by lane. So this is done only where a few workers would park them anyway: the key has
-//! one slot, and a large part of the queue's jobs.
-//!
-//! One job in 64 is counted, so that a backlog with a key for each job has few rows here.
+//! Rules 16 have no chains, and park such jobs as they come. Parked jobs count in no estimate and take no turns by lane. So that is done
+//! only where a few workers would park them anyway: the key has one slot, and a large part of the queue's jobs.
 
 use crate::footprint::Hashes;
 use crate::job::Job;
@@ -20,7 +19,7 @@ use crate::txn::Key;
 const SAMPLE: u64 = 64;
 /// A backlog has so many counted jobs in the ready order.
 const COUNTED_MIN: u64 = 16;
-/// And it has one in so many of all that are there with its priority.
+/// By rules 16 it also has one in so many of all that are there with its priority.
 const SHARE: u64 = 4;
 
 /// By a hash, since keys may take turns with any period.
@@ -28,19 +27,28 @@ pub(crate) fn is_counted(seq: u64) -> bool {
     seq.wrapping_mul(0x9e37_79b9_7f4a_7c15) <= u64::MAX / SAMPLE
 }
 
-/// The row of a job that has its lane. There is none where workers may take the key's jobs in another order than that in which
-/// parked ones come back.
+/// The row of a job that has its lane.
 pub(crate) fn key_of(job: &Job, hashes: &Hashes) -> Option<Key> {
-    let hash = hashes.concurrency?;
+    hashes.concurrency.map(|hash| table::key_backlog(job.keeping.queue_number, &hash, job.priority, job.keeping.lane))
+}
+
+/// Whether workers take such jobs of a key in the order in which parked ones come back.
+fn has_one_order(job: &Job) -> bool {
     let has_one_lane = job.fairness_key.is_none() || job.fairness_key == job.concurrency_key;
-    (has_one_lane && job.requirements.is_empty() && job.sticky_key.is_none())
-        .then(|| table::key_backlog(job.keeping.queue_number, &hash, job.priority, job.keeping.lane))
+    has_one_lane && job.requirements.is_empty() && job.sticky_key.is_none()
 }
 
 impl State<'_> {
-    /// Whether a job would come behind a backlog of its key, lane and priority.
+    /// Whether the job's key has a backlog in its lane and priority.
+    pub(crate) fn has_key_backlog(&self, job: &Job, hashes: &Hashes) -> bool {
+        self.sampled_row(job, hashes)
+            .and_then(|key| self.read::<u64>(&key))
+            .is_some_and(|counted| counted >= COUNTED_MIN)
+    }
+
+    /// Whether rules 16 park a job as it comes.
     pub(crate) fn is_behind_key_backlog(&mut self, job: &Job, hashes: &Hashes) -> bool {
-        let Some(key) = key_of(job, hashes).filter(|_| self.rules >= rules::KEY_BACKLOGS) else { return false };
+        let Some(key) = self.sampled_row(job, hashes) else { return false };
         let queue = self.queue(job.keeping.queue_number);
         let open = queue.stats.open.get(usize::from(job.priority)).copied().unwrap_or(0);
         queue.def.config.concurrency_per_key == 1
@@ -50,13 +58,19 @@ impl State<'_> {
 
     /// A job comes into the ready order, or leaves it. One from earlier rules may leave uncounted, so a count may be too low.
     pub(crate) fn count_in_key_backlog(&mut self, job: &Job, hashes: &Hashes, up: bool) {
-        if self.rules < rules::KEY_BACKLOGS || !is_counted(job.seq) {
+        if !is_counted(job.seq) {
             return;
         }
-        let Some(key) = key_of(job, hashes) else { return };
+        let Some(key) = self.sampled_row(job, hashes) else { return };
         let mut counted = self.read(&key).unwrap_or(0);
         step(&mut counted, up);
         if counted == 0 { self.txn.delete(&key) } else { self.put(key, &counted) }
+    }
+
+    /// The row of such jobs, if the rules count them.
+    fn sampled_row(&self, job: &Job, hashes: &Hashes) -> Option<Key> {
+        key_of(job, hashes)
+            .filter(|_| self.rules >= rules::CHAINS || self.rules >= rules::KEY_BACKLOGS && has_one_order(job))
     }
 }
 

@@ -24,6 +24,7 @@ pub mod audit;
 mod backoff;
 mod bucket;
 pub mod bulk;
+mod chain;
 pub mod code;
 pub mod command;
 mod encoding;

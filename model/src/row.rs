@@ -203,7 +203,7 @@ pub struct Slot {
     pub leased: u64,
     /// Jobs that came back to the ready order for a free slot and were not leased yet.
     pub returned: u64,
-    /// Jobs that are parked.
+    /// Jobs that are parked; a chain counts as one.
     pub parked: u64,
 }
 
@@ -234,7 +234,12 @@ pub(crate) type Failures = Grown<Vec<FailedAttempt>, Vec<H16>>;
 
 /// Counts up or down; never below zero.
 pub(crate) fn step(count: &mut u64, up: bool) {
-    *count = if up { count.saturating_add(1) } else { count.saturating_sub(1) };
+    step_by(count, 1, up);
+}
+
+/// The same by so many.
+pub(crate) fn step_by(count: &mut u64, by: u64, up: bool) {
+    *count = if up { count.saturating_add(by) } else { count.saturating_sub(by) };
 }
 
 /// Reads a row. Rows are checksummed below, so that one which does not decode is of a later version: see

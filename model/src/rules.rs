@@ -22,6 +22,7 @@
 //! | 14 | the due rows of jobs have labels, by which what is due amid a crowd overtakes it too; ticks are shorter where their jobs lie apart |
 //! | 15 | jobs have marks of their projects, by which searches pass them; the due rows of workflows and of runs' waits have labels |
 //! | 16 | classes of requirements are looked up by a worker's labels; a backlog of one concurrency key is parked as it comes; what is removed or stopped counts as a tick's work; approvals have an index |
+//! | 17 | the backlog of a concurrency key waits in chains, which are parked whole |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -34,9 +35,9 @@ use crate::table;
 use crate::txn::Read;
 
 /// The first version of bravod that knows each of the rules, from 1 on.
-const VERSIONS: [&str; 16] = [
+const VERSIONS: [&str; 17] = [
     "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0",
-    "0.13.0", "0.14.0", "0.15.0", "0.16.0",
+    "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0",
 ];
 
 /// The oldest rules that this build still applies.
@@ -120,12 +121,15 @@ pub const LABELLED_TIMERS: u32 = 15;
 
 /// From these rules on a lease looks classes of requirements up by the asker's labels.
 pub const CLASS_SEARCH: u32 = 16;
-/// From these rules on a long backlog of one concurrency key is parked as it comes.
+/// From these rules on the backlogs of concurrency keys are counted. Until [`CHAINS`], some are parked as they come.
 pub const KEY_BACKLOGS: u32 = 16;
 /// From these rules on what goes or is stopped with runs and workflows counts as work of a tick or purge.
 pub const COUNTED_CLEARING: u32 = 16;
 /// From these rules on the approvals of new workflows have an index.
 pub const APPROVAL_INDEX: u32 = 16;
+
+/// From these rules on the backlog of a concurrency key waits in chains.
+pub const CHAINS: u32 = 17;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

@@ -25,8 +25,8 @@
 //! | 18 MARKS | seq / 1,024 | not postcard: two bytes of h16(project) for each seq, less repeats at the end | while MARKED has the stretch |
 //! | 19 MARKED | seq / 1,024 | `u32` how many jobs with a mark the stretch has | while it has any |
 //! | 0d FIRST_MARKED | - | `u64` the seq of the first job with a mark | for ever, from rules 15 on |
-//! | 20 READY | #q 9-priority lane(u64) slot ready_seq | `u64` seq | while the job is [`Place::Open`] |
-//! | 21 PARKED | #q h16(project, key) 9-priority ready_seq | `u64` seq | while it is [`Place::Parked`] |
+//! | 20 READY | #q 9-priority lane(u64) slot ready_seq | `u64` seq | while the job is [`Place::Open`], or the first of an open chain |
+//! | 21 PARKED | #q h16(project, key) 9-priority ready_seq | `u64` seq | while it is [`Place::Parked`], or the first of a parked chain |
 //! | 22 SLOT | #q h16(project, key) | [`Slot`] | while jobs of the key are leased, parked or returned |
 //! | 23 TURN | #q h16(project, key) seq | - | from enqueue until the job is final |
 //! | 24 HEAD | #q h16(project, key) | `u64` seq whose turn it is | while the key has jobs |
@@ -35,6 +35,8 @@
 //! | 27 IDLE | #q class vtime lane | - | while the lane is kept only since it is ahead |
 //! | 28 OWN | #q 9-priority half of h16(project) vtime lane | - | as NEXT, for those who ask for one project's jobs |
 //! | 29 KEY_BACKLOG | #q 12 of h16(project, key) 9-priority lane | `u64` open jobs of the concurrency key, of a sample | while it has any, from rules 16 on |
+//! | 2a CHAIN | #q 14 of a hash of key and lane, priority, slot | how many they are, the first, and their lane unless they are parked | while it has jobs, from rules 17 on |
+//! | 2b CHAINED | the same, and ready_seq | `u64` seq | while the job is [`Place::Chained`] |
 //! | 30 DUE | time 01 seq | from rules 14 on whose it is, unless the job is leased | one per job that time will change |
 //! | 30 DUE | time 02 #q h16(project, key) | - | as the unique window |
 //! | 30 DUE | time 03 idempotency key | - | as the kept answer |
@@ -151,6 +153,7 @@
 //! [`Loans`]: crate::row::Loans
 //! [`Meta`]: crate::row::Meta
 //! [`NewTask`]: crate::workflow::NewTask
+//! [`Place::Chained`]: crate::job::Place::Chained
 //! [`Place::Open`]: crate::job::Place::Open
 //! [`Place::Parked`]: crate::job::Place::Parked
 //! [`QueueDefinition`]: crate::command::QueueDefinition
@@ -230,6 +233,8 @@ pub mod tag {
     pub const IDLE: u8 = 0x27;
     pub const OWN: u8 = 0x28;
     pub const KEY_BACKLOG: u8 = 0x29;
+    pub const CHAIN: u8 = 0x2a;
+    pub const CHAINED: u8 = 0x2b;
     pub const DUE: u8 = 0x30;
     pub const UNIQUE: u8 = 0x40;
     pub const KEPT: u8 = 0x41;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::Time;
+use crate::chain;
 use crate::footprint::{Footprint, Hashes, slot_key};
 use crate::happened::{Happened, JobEvent};
 use crate::job::{FailedAttempt, Job, JobState, Place, cut};
@@ -47,7 +48,7 @@ impl State<'_> {
         if let Some(hash) = hashes.concurrency
             && slot.parked > 0
         {
-            self.unpark(queue, &hash, leaves_room(old, new).into());
+            self.unpark(queue, &hash, self.leaves_room(old, new, &hashes).into());
         }
     }
 
@@ -104,11 +105,14 @@ impl State<'_> {
         }
     }
 
-    /// Takes a saturated job out of the ready order; it comes back to its old place.
-    pub(crate) fn park(&mut self, job: &Job) {
+    /// Takes a saturated job out of the ready order, with its chain if it has one; it comes back to its old place.
+    pub(crate) fn park(&mut self, job: &Job, hashes: &Hashes) {
+        if job.keeping.place == Place::Chained {
+            return self.park_chain(job, hashes);
+        }
         let mut parked = job.clone();
         parked.keeping.place = Place::Parked;
-        self.write(Some(job), Some(&parked), &Hashes::of(job));
+        self.write(Some(job), Some(&parked), hashes);
     }
 
     /// Whether as many jobs of the job's concurrency key are leased as may be.
@@ -153,6 +157,8 @@ impl State<'_> {
             Place::Behind
         } else if self.is_saturated(job, hashes) {
             Place::Parked
+        } else if hashes.concurrency.is_some() && self.rules >= rules::CHAINS {
+            self.chained_or_open(job, hashes)
         } else {
             job.keeping.lane = self.lane_for(job);
             if self.is_behind_key_backlog(job, hashes) { Place::Parked } else { Place::Open }
@@ -251,7 +257,14 @@ impl State<'_> {
             Some(job) => self.put_job(job),
             None => self.txn.delete(&table::by_seq(tag::JOB, seq)),
         }
+        let in_chain = |row: Option<Key>| row.filter(|row| row.tag() == tag::CHAINED && was.place != is.place);
+        if let Some((job, row)) = new.zip(in_chain(is.place)) {
+            self.join_chain(job, hashes, &row);
+        }
         self.count(old, new, hashes);
+        if let Some((job, row)) = old.zip(in_chain(was.place)) {
+            self.leave_chain(job, hashes, &row, is.place);
+        }
         self.count_flow(old, new);
         self.count_usage(old, new);
         self.count_slot(old, new, hashes)
@@ -366,11 +379,11 @@ impl State<'_> {
         }
         slot
     }
-}
 
-/// Whether a job gives up a slot, or its claim to one, that the first parked job may now take.
-fn leaves_room(old: &Job, new: Option<&Job>) -> bool {
-    let leased = |job: &Job| job.state == JobState::Leased;
-    let claims = |job: &Job| leased(job) || job.keeping.place.is_open();
-    (leased(old) && !new.is_some_and(leased)) || (claims(old) && !new.is_some_and(claims))
+    /// Whether a job gives up a slot, or its claim to one, that the first parked job may now take.
+    fn leaves_room(&self, old: &Job, new: Option<&Job>, hashes: &Hashes) -> bool {
+        let leased = |job: &Job| job.state == JobState::Leased;
+        let claims = |job: &Job| leased(job) || chain::place_of(self.rows(), job, hashes).is_open();
+        (leased(old) && !new.is_some_and(leased)) || (!new.is_some_and(claims) && claims(old))
+    }
 }

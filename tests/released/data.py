@@ -26,6 +26,9 @@ from typing import Any
 # Nothing of it ends soon.
 YEARS_MS = 300_000_000_000
 
+BACKLOG = "queues/backlog"
+BACKLOG_JOBS = 1_500
+
 # What time alone changes.
 CHANGES = {
     "arrived_total",
@@ -182,13 +185,40 @@ def fill(node: Node) -> list[str]:
     # The log has these in its short form, and their answer is a long one.
     alike = [{"queue": "still", "payload": f"one of many: {number}", "metadata": {"a": "b"}} for number in range(20)]
     made.append(node.call("POST", "/api/v1/jobs", {"jobs": alike}, key="many")["jobs"][-1]["id"])
+    fill_backlog(node)
     reads = [f"jobs/{job}" for job in made] + [
+        BACKLOG,
         f"workflows/{flow}",
         "keys",
         "artifacts/p/small.txt",
         "artifacts/p/large.bin",
     ]
     return [f"/api/v1/{path}" for path in reads + [path for path, _ in put]]
+
+
+def fill_backlog(node: Node) -> None:
+    """Enough jobs of two concurrency keys for chains. A worker has parked those of the first."""
+    node.call("PUT", f"/api/v1/{BACKLOG}", {"concurrency_per_key": 2, "retention_ms": YEARS_MS})
+    for key in "ab":
+        jobs = [{"queue": "backlog", "payload": [key, n], "concurrency_key": key} for n in range(BACKLOG_JOBS)]
+        for half in (jobs[: BACKLOG_JOBS // 2], jobs[BACKLOG_JOBS // 2 :]):
+            node.call("POST", "/api/v1/jobs", {"jobs": half})
+        if key == "a":
+            for job in node.lease("backlog", 9) + node.lease("backlog", 9):
+                node.ack(job, None)
+
+
+def work_off_backlog(node: Node) -> list[str]:
+    """Each of its jobs comes once, in the order of its key."""
+    node.call("PUT", f"/api/v1/{BACKLOG}", {"concurrency_per_key": 500})
+    expected = [[key, n] for key in "ab" for n in range(BACKLOG_JOBS)][2:]
+    given: list[Any] = []
+    while len(given) < len(expected) and (jobs := node.lease("backlog", 500)):
+        acks = [{"id": job["id"], "lease_token": job["lease_token"]} for job in jobs]
+        node.call("POST", "/api/v1/jobs/ack", {"acks": acks})
+        given += [job["payload"] for job in jobs]
+    is_whole = sorted(given, key=lambda payload: payload[0]) == expected
+    return [] if is_whole else [f"the backlog gave {len(given)} of {len(expected)} jobs, or in another order"]
 
 
 def differences(was: Any, now: Any, place: str) -> Iterator[str]:
@@ -234,6 +264,8 @@ def check(bravod: str, archive: Path) -> list[str]:
                 node.ack(job, job["payload"])
             node.until(lambda: node.get(flow)["status"] == "succeeded", "the workflow ends")
             result = node.get(flow)["tasks"][-1]["result"]
+            if f"/api/v1/{BACKLOG}" in expected:
+                wrong += work_off_backlog(node)
             node.end(signal.SIGTERM)
             return wrong if result == [2, 4] else [*wrong, f"{flow} ended with {result}"]
 

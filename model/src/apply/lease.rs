@@ -28,6 +28,8 @@ struct Budget {
     sight: Sight,
     /// What other partitions call lane 0, once a job of it was given. Its jobs are all of one project.
     first_lane: Option<u64>,
+    /// A job of a chain was given. The next one may now stand anywhere in the ready order, so no rows are read ahead.
+    met_chain: bool,
 }
 
 /// What became of one job at the front.
@@ -56,7 +58,7 @@ impl State<'_> {
         }
         let jobs = u64::from(lease.max).min(self.allowed(number, lease.held_max));
         let (bytes, sight) = (u64::from(lease.bytes_max), Sight::new(jobs, self.rules));
-        let mut budget = Budget { jobs, bytes, aside: limits::SWEEP_MAX, sight, first_lane: None };
+        let mut budget = Budget { jobs, bytes, aside: limits::SWEEP_MAX, sight, first_lane: None, met_chain: false };
         let mut jobs = Vec::new();
         while budget.jobs > 0 && budget.aside > 0 && self.give_front(number, lease, &mut budget, &mut jobs) {}
         if !jobs.is_empty() {
@@ -97,7 +99,9 @@ impl State<'_> {
         let first = match self.find(number, lease, &mut budget.sight) {
             Found::Front(front) => front,
             Found::Empty(priority, lane) => {
-                self.skip_damaged(number, priority, lane);
+                if !self.mend_chains(number) {
+                    self.skip_damaged(number, priority, lane);
+                }
                 budget.aside = budget.aside.saturating_sub(1);
                 return true;
             }
@@ -105,7 +109,7 @@ impl State<'_> {
         };
         // With several lanes each lease moves its lane back, so that the next may be another's; and behind a job that has
         // waited long enough for its worker may be one that has not.
-        let is_whole = self.stats(number).lanes == 0 && lease.is_sought(first.slot, false);
+        let is_whole = self.stats(number).lanes == 0 && lease.is_sought(first.slot, false) && !budget.met_chain;
         let front = self.neighbours(number, &first, if is_whole { budget.jobs } else { 1 });
         // A first `reserve` would make room for four.
         if given.is_empty() {
@@ -119,9 +123,18 @@ impl State<'_> {
                 // A damaged row: nothing can be given for it, and it must not block the front.
                 self.txn.delete(&key);
                 budget.aside = budget.aside.saturating_sub(1);
+                if self.mend_chains(number) {
+                    return true;
+                }
                 continue;
             };
+            let is_chained = job.keeping.place == Place::Chained;
             match self.meet(job, lease, budget, given) {
+                Met::Given if is_chained => {
+                    budget.sight.gave();
+                    budget.met_chain = true;
+                    return true;
+                }
                 Met::Given => budget.sight.gave(),
                 Met::Aside => budget.aside = budget.aside.saturating_sub(1),
                 Met::Died => {
@@ -181,8 +194,10 @@ impl State<'_> {
             self.die(&old, old.clone(), Some(DEADLINE_EXCEEDED));
             return Met::Died;
         }
-        if old.concurrency_key.is_some() && self.is_saturated(&old, &Hashes::of(&old)) {
-            self.park(&old);
+        if let Some(hashes) = old.concurrency_key.is_some().then(|| Hashes::of(&old))
+            && self.is_saturated(&old, &hashes)
+        {
+            self.park(&old, &hashes);
             return Met::Aside;
         }
         let beside = LeasedJob::bytes_beside(&old.metadata, old.progress.as_deref(), old.error.as_deref());

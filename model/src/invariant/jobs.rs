@@ -35,10 +35,10 @@ pub(super) fn one_place_per_job(census: &Census) -> Vec<String> {
     stray.map(|job| format!("job {} is {:?} and {:?}", job.seq, job.state, job.keeping.place)).collect()
 }
 
-/// STATE, DUE, READY, PARKED and TURN hold what the jobs' records say, and nothing else.
+/// STATE, DUE, READY, PARKED, CHAINED and TURN hold what the records of jobs and chains say, and nothing else.
 pub(super) fn index_rows_follow_from_jobs(census: &Census) -> Vec<String> {
     let expected = |pick: fn(&Footprint) -> Option<Key>, tag: u8| -> BTreeSet<Key> {
-        let keys = census.footprints.values().filter_map(pick);
+        let keys = census.footprints.values().filter_map(pick).chain(census.fronts().map(|(_, row)| row));
         keys.filter(|key| key.as_slice().first() == Some(&tag)).collect()
     };
     let is_job = |key: &Key| table::split_due(key).is_some_and(|(_, kind, _)| kind == due::JOB);
@@ -48,6 +48,7 @@ pub(super) fn index_rows_follow_from_jobs(census: &Census) -> Vec<String> {
         differences("DUE", &expected(|f| f.due, tag::DUE), &due),
         differences("READY", &expected(|f| f.place, tag::READY), &census.keys(tag::READY)),
         differences("PARKED", &expected(|f| f.place, tag::PARKED), &census.keys(tag::PARKED)),
+        differences("CHAINED", &expected(|f| f.place, tag::CHAINED), &census.keys(tag::CHAINED)),
         differences("TURN", &expected(|f| f.turn, tag::TURN), &census.keys(tag::TURN)),
     ]
     .concat()
@@ -99,7 +100,7 @@ pub(super) fn counts_match_rows(census: &Census) -> Vec<String> {
             continue;
         };
         stats.add(job.state, true);
-        if job.keeping.place.is_open() {
+        if census.place(job).is_open() {
             stats.open.iter_mut().skip(usize::from(job.priority)).take(1).for_each(|open| *open += 1);
         }
     }

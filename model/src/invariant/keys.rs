@@ -23,9 +23,9 @@ pub(super) fn order_heads_only_move(census: &Census) -> Vec<String> {
         let key = table::by_key(tag::HEAD, job.keeping.queue_number, &hash);
         keys.insert(key);
         let has_turn = heads.get(&key).and_then(row::decode) == Some(job.seq);
-        let moves = job.state == JobState::Leased || job.keeping.place.is_open() || job.keeping.place == Place::Parked;
-        if moves && !has_turn || has_turn && job.keeping.place == Place::Behind {
-            let place = job.keeping.place;
+        let place = census.place(job);
+        let moves = job.state == JobState::Leased || place.is_open() || place == Place::Parked;
+        if moves && !has_turn || has_turn && place == Place::Behind {
             wrong.push(format!("job {} is {:?} {place:?}, has the turn: {has_turn}", job.seq, job.state));
         }
     }
@@ -51,6 +51,10 @@ pub(super) fn slots_match(census: &Census) -> Vec<String> {
             _ => {}
         }
     }
+    let parked_chains = census.fronts().filter(|(_, row)| row.tag() == tag::PARKED);
+    for key in parked_chains.filter_map(|(job, _)| slot_key(job, &Hashes::of(job))) {
+        recount.entry(key).or_default().parked += 1;
+    }
     recount.retain(|_, slot| *slot != Slot::default());
     let stored: BTreeMap<Key, Slot> =
         census.table(tag::SLOT).iter().filter_map(|(key, value)| Some((*key, row::decode(value)?))).collect();
@@ -58,7 +62,7 @@ pub(super) fn slots_match(census: &Census) -> Vec<String> {
     if recount != stored {
         wrong.push(format!("counted {stored:?}, found {recount:?}"));
     }
-    let open = census.jobs.values().filter(|job| job.keeping.place.is_open());
+    let open = census.jobs.values().filter(|job| census.place(job).is_open());
     let open: BTreeSet<Key> = open.filter_map(|job| slot_key(job, &Hashes::of(job))).collect();
     let stuck = stored.iter().filter(|(key, slot)| slot.parked > 0 && slot.leased == 0 && !open.contains(key));
     wrong.extend(stuck.map(|(key, slot)| format!("{key:?} waits for nobody: {slot:?}")));
@@ -70,7 +74,7 @@ pub(super) fn slots_match(census: &Census) -> Vec<String> {
 fn overtaken(census: &Census, slots: &BTreeMap<Key, Slot>) -> Vec<String> {
     let mut waiting: BTreeMap<Key, Vec<(u8, u64, &Job)>> = BTreeMap::new();
     for job in census.jobs.values() {
-        let place = job.keeping.place;
+        let place = census.place(job);
         if let Some(key) = slot_key(job, &Hashes::of(job))
             && (place.is_open() || place == Place::Parked)
         {
@@ -84,7 +88,7 @@ fn overtaken(census: &Census, slots: &BTreeMap<Key, Slot>) -> Vec<String> {
         let number = jobs.first().map_or(0, |(_, _, job)| job.keeping.queue_number);
         let limit = census.queues.get(&number).map_or(0, |(def, _)| def.config.concurrency_per_key);
         let free = u64::from(limit).saturating_sub(leased) as usize;
-        let first = jobs.iter().take(free).filter(|(_, _, job)| job.keeping.place == Place::Parked);
+        let first = jobs.iter().take(free).filter(|(_, _, job)| census.place(job) == Place::Parked);
         wrong.extend(first.map(|(_, _, job)| format!("job {} is parked beside a free slot that is its own", job.seq)));
     }
     wrong
@@ -121,7 +125,7 @@ pub(super) fn lanes_match(census: &Census) -> Vec<String> {
     }
     let mut recount: BTreeMap<(u32, u64), Lane> = BTreeMap::new();
     for job in census.jobs.values() {
-        let waits_in = lanes.get(&(job.keeping.queue_number, job.keeping.lane)).filter(|_| job.keeping.place.is_open());
+        let waits_in = lanes.get(&(job.keeping.queue_number, job.keeping.lane)).filter(|_| census.place(job).is_open());
         let is_for = |lane: &Lane| {
             lane.project == job.project.as_str()
                 && lane.requirements == job.requirements
@@ -131,7 +135,7 @@ pub(super) fn lanes_match(census: &Census) -> Vec<String> {
             wrong.push(format!("job {} waits in the lane of others: {waits_in:?}", job.seq));
         }
         let lane = recount.entry((job.keeping.queue_number, job.keeping.lane)).or_default();
-        if job.keeping.place.is_open() {
+        if census.place(job).is_open() {
             lane.open.iter_mut().skip(usize::from(job.priority)).take(1).for_each(|open| *open += 1);
         }
         if job.state == JobState::Leased {

@@ -3,6 +3,7 @@
 
 mod artifacts;
 mod attributes;
+mod chains;
 mod jobs;
 mod keys;
 mod runs;
@@ -14,9 +15,10 @@ mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::chain::Chain;
 use crate::command::QueueDefinition;
 use crate::footprint::{Footprint, Hashes};
-use crate::job::Job;
+use crate::job::{Job, Place};
 use crate::row::{self, Flow, Meta, Stats};
 use crate::table::{self, tag};
 use crate::txn::{Key, Read, Value};
@@ -35,7 +37,7 @@ pub struct Violation {
 type Invariant = (&'static str, fn(&Census) -> Vec<String>);
 
 /// Every invariant.
-const ALL: [Invariant; 38] = [
+const ALL: [Invariant; 39] = [
     ("rows_decode", jobs::rows_decode),
     ("one_place_per_job", jobs::one_place_per_job),
     ("index_rows_follow_from_jobs", jobs::index_rows_follow_from_jobs),
@@ -50,6 +52,7 @@ const ALL: [Invariant; 38] = [
     ("order_heads_only_move", keys::order_heads_only_move),
     ("slots_match", keys::slots_match),
     ("key_backlogs_are_there", keys::key_backlogs_are_there),
+    ("chains_match", chains::chains_match),
     ("lanes_match", keys::lanes_match),
     ("unique_points_back", keys::unique_points_back),
     ("unique_keys_are_counted", keys::unique_keys_are_counted),
@@ -93,6 +96,7 @@ struct Census {
     queues: BTreeMap<u32, (QueueDefinition, Stats)>,
     /// Jobs' footprints, by seq.
     footprints: BTreeMap<u64, Footprint>,
+    chains: BTreeMap<Key, Chain>,
 }
 
 impl Census {
@@ -114,6 +118,7 @@ impl Census {
             jobs: BTreeMap::new(),
             queues: BTreeMap::new(),
             footprints: BTreeMap::new(),
+            chains: BTreeMap::new(),
         };
         for (key, value) in census.table(tag::JOB) {
             census.jobs.extend(row::decode(&value).map(|job| (table::last_u64(&key), job)));
@@ -124,7 +129,29 @@ impl Census {
             census.queues.extend(row::decode(&value).map(|def| (number, (def, stats))));
         }
         census.footprints = census.jobs.iter().map(|(seq, job)| (*seq, Footprint::of(job, &Hashes::of(job)))).collect();
+        let chains = census.table(tag::CHAIN).into_iter();
+        census.chains = chains.filter_map(|(key, value)| Some((key, row::decode(&value)?))).collect();
         census
+    }
+
+    /// The chain of a chained job.
+    fn chain(&self, job: &Job) -> Option<&Chain> {
+        let row = self.footprints.get(&job.seq)?.place.filter(|_| job.keeping.place == Place::Chained)?;
+        self.chains.get(&table::chain_of(&row))
+    }
+
+    /// Where a job waits; a chained one is open or parked, as its chain is.
+    fn place(&self, job: &Job) -> Place {
+        self.chain(job)
+            .map_or(job.keeping.place, |chain| if chain.lane.is_some() { Place::Open } else { Place::Parked })
+    }
+
+    /// The chains' first jobs, each with its row of READY or PARKED.
+    fn fronts(&self) -> impl Iterator<Item = (&Job, Key)> {
+        self.jobs.values().filter_map(|job| {
+            let chain = self.chain(job).filter(|chain| chain.first == job.ready_seq)?;
+            Some((job, chain.front(job, &Hashes::of(job))))
+        })
     }
 
     /// What has gone through each queue.

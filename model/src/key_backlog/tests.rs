@@ -1,3 +1,5 @@
+//! What rules 16 do, which have no chains.
+
 use std::collections::BTreeMap;
 
 use crate::command::{Command, NewJob};
@@ -85,7 +87,7 @@ fn jobs_are_given_as_they_are_without_early_parking() {
 
 #[test]
 fn what_may_go_before_the_backlog_is_not_parked_behind_it() {
-    let mut world = world_with(rules::NEWEST, 1, |_| keyed("a"));
+    let mut world = world_with(rules::KEY_BACKLOGS, 1, |_| keyed("a"));
     let mut place = |job: NewJob| {
         let seq = world.add(|new| *new = job);
         (world.job(seq).keeping.place, world.why(seq))
@@ -100,7 +102,7 @@ fn what_may_go_before_the_backlog_is_not_parked_behind_it() {
 fn a_backlog_that_workers_may_never_park_stays_in_the_ready_order() {
     let with_fairness = |key: &str| NewJob { fairness_key: Some(key.into()), ..keyed("a") };
     let stays = |slots, job: &dyn Fn(u64) -> NewJob| {
-        let mut world = world_with(rules::NEWEST, slots, job);
+        let mut world = world_with(rules::KEY_BACKLOGS, slots, job);
         fill(&mut world, job);
         fill(&mut world, job);
         open(&world) == 3 * JOBS
@@ -113,7 +115,7 @@ fn a_backlog_that_workers_may_never_park_stays_in_the_ready_order() {
 
 #[test]
 fn a_job_that_gets_its_turn_goes_to_its_old_place() {
-    let mut world = world_with(rules::NEWEST, 1, |_| NewJob { queue: name("other"), ..new_job() });
+    let mut world = world_with(rules::KEY_BACKLOGS, 1, |_| NewJob { queue: name("other"), ..new_job() });
     let first = world.add(|job| job.order_key = Some("o".into()));
     let second = world.add(|job| *job = NewJob { order_key: Some("o".into()), ..keyed("a") });
     assert_eq!(world.lease(1), [first]);
@@ -125,7 +127,7 @@ fn a_job_that_gets_its_turn_goes_to_its_old_place() {
 #[test]
 fn a_backlog_that_no_worker_can_do_holds_up_no_other_job_of_its_key() {
     let requirements = BTreeMap::from([("gpu".to_owned(), "yes".to_owned())]);
-    let mut world = world_with(rules::NEWEST, 1, |_| NewJob { requirements: requirements.clone(), ..keyed("a") });
+    let mut world = world_with(rules::KEY_BACKLOGS, 1, |_| NewJob { requirements: requirements.clone(), ..keyed("a") });
     for seq in [(); 3].map(|()| world.add(|job| *job = keyed("a"))) {
         assert_eq!(world.lease(9), [seq]);
         world.ack(seq).expect("acked");
@@ -134,7 +136,7 @@ fn a_backlog_that_no_worker_can_do_holds_up_no_other_job_of_its_key() {
 
 #[test]
 fn parked_jobs_come_back_when_all_before_them_are_cancelled() {
-    let mut world = world_with(rules::NEWEST, 1, |_| keyed("a"));
+    let mut world = world_with(rules::KEY_BACKLOGS, 1, |_| keyed("a"));
     let before = open(&world);
     (1..=before).for_each(|seq| world.quick(Command::Cancel(seq)));
     world.check = true;
@@ -143,7 +145,7 @@ fn parked_jobs_come_back_when_all_before_them_are_cancelled() {
 
 #[test]
 fn parked_jobs_come_back_for_more_slots() {
-    let mut world = world_with(rules::NEWEST, 1, |_| keyed("a"));
+    let mut world = world_with(rules::KEY_BACKLOGS, 1, |_| keyed("a"));
     world.set(QueueConfig { concurrency_per_key: 1_000, ..QueueConfig::default() });
     assert!(work_off(&mut world, 1_000).concat().into_iter().eq(1..=JOBS));
 }
@@ -156,4 +158,21 @@ fn a_backlog_from_earlier_rules_is_worked_off_with_one_that_came_after_it() {
     assert!(open(&world) < 2 * JOBS);
     assert!(work_off(&mut world, 1).concat().into_iter().eq(1..=2 * JOBS));
     assert_eq!(invariant::check(&world.rows), []);
+}
+
+#[test]
+fn the_rows_are_those_of_version_0_16() {
+    let job = |number: u64| match number % 10 {
+        0 => NewJob { sticky_key: Some("s".into()), ..keyed("a") },
+        1 => NewJob { fairness_key: Some("f".into()), ..keyed("a") },
+        2 => keyed("b"),
+        _ => keyed("a"),
+    };
+    let mut world = world_with(rules::KEY_BACKLOGS, 1, job);
+    let mut hasher = blake3::Hasher::new();
+    for max in [1, 1, 9, 9, 1] {
+        world.lease(max).into_iter().for_each(|seq| _ = world.ack(seq));
+        world.rows.iter().for_each(|(key, value)| _ = hasher.update(key.as_slice()).update(value));
+    }
+    assert_eq!(&hasher.finalize().to_hex()[..16], "61837282edcea019");
 }

@@ -11,7 +11,7 @@ pub fn by_queue(tag: u8, queue: u32) -> Key {
     key(tag, &[&queue.to_be_bytes()])
 }
 
-/// A table whose key is a queue's number and a hash: SLOT, HEAD, UNIQUE, RELEASED; the prefix of PARKED and TURN.
+/// A table whose key is a queue's number and a hash: SLOT, HEAD, CHAIN, UNIQUE, RELEASED; the prefix of PARKED and TURN.
 pub fn by_key(tag: u8, queue: u32, hash: &H16) -> Key {
     key(tag, &[&queue.to_be_bytes(), hash])
 }
@@ -61,6 +61,26 @@ pub fn parked(queue: u32, hash: &H16, priority: u8, ready_seq: u64) -> Key {
 /// KEY_BACKLOG.
 pub(crate) fn key_backlog(queue: u32, hash: &H16, priority: u8, lane: u64) -> Key {
     key(tag::KEY_BACKLOG, &[&queue.to_be_bytes(), &hash[..12], &[rank(priority)], &lane.to_be_bytes()])
+}
+
+/// CHAINED, of the chain with this key in CHAIN.
+pub(crate) fn chained(chain: &Key, ready_seq: u64) -> Key {
+    key(tag::CHAINED, &[chain_name(chain), &ready_seq.to_be_bytes()])
+}
+
+/// The prefix of CHAINED for one chain.
+pub(crate) fn chained_in(chain: &Key) -> Key {
+    key(tag::CHAINED, &[chain_name(chain)])
+}
+
+/// CHAIN, of a key in CHAINED.
+pub(crate) fn chain_of(chained: &Key) -> Key {
+    key(tag::CHAIN, &[chain_name(chained)])
+}
+
+/// The queue's number and the hash in a CHAIN or CHAINED key.
+fn chain_name(key: &Key) -> &[u8] {
+    key.as_slice().get(1..=size_of::<u32>() + size_of::<H16>()).unwrap_or_default()
 }
 
 /// TURN.

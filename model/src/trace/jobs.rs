@@ -2,6 +2,8 @@
 
 use super::sampler::{Ids, Role, mix};
 use super::{OfJob, Span, Step, Under, What};
+use crate::chain;
+use crate::footprint::Hashes;
 use crate::job::{Job, JobState, Place, cut};
 use crate::row::Failures;
 use crate::run::Wait;
@@ -107,10 +109,10 @@ impl State<'_> {
     fn wait_of(&self, job: &Job) -> Option<(Role, Time, Option<&'static str>)> {
         Some(match (job.state, job.started_at) {
             (JobState::Ready, _) => {
-                let why = match job.keeping.place {
+                let why = match chain::place_of(self.rows(), job, &Hashes::of(job)) {
                     Place::Behind => Some("behind_order_key"),
                     Place::Parked | Place::Returned => Some("concurrency_limited"),
-                    Place::Open | Place::Nowhere => None,
+                    Place::Open | Place::Chained | Place::Nowhere => None,
                 };
                 (Role::Ready, job.keeping.ready_at, why)
             }

@@ -1,8 +1,11 @@
 //! Why a job waits: exactly one reason, the first that holds of those that would have to change
 //! before the job is delivered.
 
+use std::cmp::Ordering;
+
 use crate::Time;
 use crate::bucket;
+use crate::chain;
 use crate::command::QueueDefinition;
 use crate::footprint::{Hashes, slot_key};
 use crate::id::JobId;
@@ -14,6 +17,8 @@ use crate::txn::{Key, Read};
 
 /// Jobs in front that are counted before the answer says "at least".
 const BEHIND_MAX: u64 = 1_000;
+/// Chains whose jobs are counted for that; of others only the first is.
+const CHAINS_MAX: usize = 1_000;
 
 /// One reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +105,7 @@ fn in_order(rows: &impl Read, job: &Job, def: &QueueDefinition, stats: &Stats, n
     {
         return because("rate_limited", "the queue's rate is used up", Some(bucket::next_at(stats, rate, now)));
     }
-    if job.keeping.place == Place::Parked {
+    if chain::place_of(rows, job, &Hashes::of(job)) == Place::Parked {
         return because("behind", "another job of its concurrency key comes first", None);
     }
     match in_front(rows, job) {
@@ -135,6 +140,17 @@ fn in_front(rows: &impl Read, job: &Job) -> u64 {
         }
         let Some(next) = slot.checked_add(1) else { break };
         from = table::ready_slot(queue, priority, lane, next);
+    }
+    // The first job of each chain was counted.
+    for (key, chain) in chain::open_chains(rows, queue, CHAINS_MAX) {
+        let before = match chain.priority.cmp(&priority) {
+            Ordering::Greater => u64::MAX,
+            Ordering::Equal if chain.lane == Some(lane) && chain.first < job.ready_seq => job.ready_seq,
+            _ => continue,
+        };
+        if count(&table::after(&table::chained(&key, chain.first)), &table::chained(&key, before)) >= BEHIND_MAX {
+            return BEHIND_MAX;
+        }
     }
     jobs
 }
