@@ -44,6 +44,7 @@ else
 fi
 if [ ${#kinds[@]} = 0 ]; then exit; fi
 scripts/package/test-profile.sh
+scripts/package/test-merge.sh
 
 folder=$(mktemp -d)
 . scripts/package/install.sh

@@ -7,15 +7,7 @@ cd "$(dirname "$0")/../.."
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 host=$(rustc -vV | sed -n 's/^host: //p')
 
-profdata=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
-if [ ! -x "$profdata" ]; then
-    llvm=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
-    profdata=$target/llvm-$llvm/bin/llvm-profdata
-    if [ ! -x "$profdata" ] && ! micromamba create --yes --quiet --prefix "$target/llvm-$llvm" --channel conda-forge "llvm-tools=$llvm"; then
-        echo "a profile needs \`rustup component add llvm-tools\`, or micromamba and LLVM $llvm at conda-forge" >&2
-        exit 3
-    fi
-fi
+scripts/package/merge.sh
 
 # Counts go by the names of functions, which have a hash of cargo's profile, features and target: these must be those of build.sh.
 CARGO_PROFILE_DIST_OPT_LEVEL=3 RUSTFLAGS=-Cprofile-generate \
@@ -26,4 +18,4 @@ trap 'rm -rf "$counts"' EXIT
 export BRAVO_BIN=$target/training/$host/dist LLVM_PROFILE_FILE=$counts/%m.profraw
 python3 -B benches/train.py "$BRAVO_BIN"
 benches/runs/run.sh --seconds 4 --full 200 --parked 2000
-"$profdata" merge --output "$target/bravo.profdata" "$counts"
+scripts/package/merge.sh "$counts" "$target/bravo.profdata"
