@@ -6,6 +6,7 @@ use bravo_model::Key;
 
 use super::error::SnapshotError;
 use super::hashes;
+use super::level::{self, Levels};
 use super::piece::{self, Piece};
 use super::record::Record;
 use super::room::Room;
@@ -18,20 +19,24 @@ pub(super) const GONE: u32 = u32::MAX;
 const PIECE_BYTES: usize = 128 << 10;
 /// Or when they are this many.
 pub(super) const PIECE_ROWS: u64 = 2_048;
-/// Snapshots are written far more often than they are read; level 1 keeps them cheap.
-const ZSTD_LEVEL: i32 = 1;
-/// Up to this size a frame gets no tables of codes. Making and reading those would take most of its time, for a few bytes.
-const TINY_BYTES: usize = 2 << 10;
-const ZSTD_LEVEL_TINY: i32 = -1;
 /// Frames are written so many bytes at a time, since one may have only some hundred.
 const WRITE_BYTES: usize = 64 << 10;
 
 /// Makes frames of rows.
-pub(super) struct Encoder(zstd::bulk::Compressor<'static>);
+pub(super) struct Encoder {
+    zstd: zstd::bulk::Compressor<'static>,
+    levels: Option<Levels>,
+}
 
 impl Encoder {
+    /// The same rows always give the same frame.
     pub(super) fn new() -> io::Result<Self> {
-        zstd::bulk::Compressor::new(ZSTD_LEVEL).map(Self)
+        Ok(Self { zstd: zstd::bulk::Compressor::new(level::USUAL)?, levels: None })
+    }
+
+    /// Spends less on rows whose neighbours hardly got smaller.
+    fn thrifty() -> io::Result<Self> {
+        Ok(Self { levels: Some(Levels::default()), ..Self::new()? })
     }
 
     /// Takes the rows, if there are any. Answers their frame, and its record at `offset`.
@@ -42,8 +47,13 @@ impl Encoder {
         offset: u64,
     ) -> io::Result<Option<(Vec<u8>, Record)>> {
         let Some(first) = rows.first.take() else { return Ok(None) };
-        self.0.set_compression_level(if rows.bytes.len() <= TINY_BYTES { ZSTD_LEVEL_TINY } else { ZSTD_LEVEL })?;
-        let mut frame = self.0.compress(&rows.bytes)?;
+        let (table, plain) = (first.tag(), rows.bytes.len());
+        let level = self.levels.as_ref().map_or(level::by_size(plain), |levels| levels.next(table, plain));
+        self.zstd.set_compression_level(level)?;
+        let mut frame = self.zstd.compress(&rows.bytes)?;
+        if let Some(levels) = &mut self.levels {
+            levels.note(table, plain, frame.len());
+        }
         if let Some(split) = is_hashed.then(|| piece::split(&rows.bytes, rows.count)).flatten() {
             frame = [hashes::head(&first, split.iter().map(|(key, _)| *key)), frame].concat();
         }
@@ -67,7 +77,7 @@ pub(super) struct Frames {
 
 impl Frames {
     pub(super) fn new(temp: Temp, room: Room) -> Result<Self, SnapshotError> {
-        let encoder = Encoder::new().map_err(SnapshotError::io("write", &temp.path))?;
+        let encoder = Encoder::thrifty().map_err(SnapshotError::io("write", &temp.path))?;
         Ok(Self { temp, buffer: Vec::new(), bytes: 0, room, encoder })
     }
 
@@ -148,5 +158,38 @@ impl Rows {
         self.bytes.push(key.len() as u8);
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(&length.to_le_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+
+    use super::*;
+
+    /// The sizes of the frames of so many pieces with noise, and then of as many with digits, which only a try makes smaller.
+    fn sizes(mut encoder: Encoder, pieces: usize) -> Vec<usize> {
+        let mut rng = StdRng::seed_from_u64(1);
+        let size = |piece: usize| {
+            let (mut rows, mut value) = (Rows::default(), [0_u8; 1_000]);
+            for number in 0..40 {
+                rng.fill(&mut value);
+                rows.push(&Key::new(&[1, number]), &value.map(|byte| if piece < pieces { byte } else { byte % 10 }));
+            }
+            let plain = rows.bytes.clone();
+            let (frame, _) = encoder.frame(&mut rows, false, 0).unwrap().unwrap();
+            assert!(zstd::bulk::decompress(&frame, plain.len()).unwrap() == plain);
+            frame.len()
+        };
+        (0..2 * pieces).map(size).collect()
+    }
+
+    #[test]
+    fn rows_behind_noise_are_compressed_as_usual_from_the_next_try_on() {
+        let (steady, thrifty) = (sizes(Encoder::new().unwrap(), 6), sizes(Encoder::thrifty().unwrap(), 6));
+        assert!(steady[..6].iter().all(|size| *size > 39_000) && steady[6..].iter().all(|size| *size < 22_000));
+        assert!(thrifty[..8].iter().all(|size| *size > 39_000), "{thrifty:?}");
+        assert_eq!(thrifty[8..], steady[8..]);
     }
 }

@@ -31,6 +31,7 @@ mod file;
 mod format;
 mod frames;
 mod hashes;
+mod level;
 mod name;
 mod piece;
 mod receiver;
