@@ -24,6 +24,8 @@ impl State<'_> {
     /// the old one may lack its metadata: see [`Job::successor`].
     pub(crate) fn transition(&mut self, old: Option<&Job>, new: Option<&Job>) {
         let Some(hashes) = new.or(old).map(Hashes::of) else { return };
+        // Its chain may end with it, and then no row says that it was parked.
+        let traced_place = old.filter(|_| self.tracing.is_some()).map(|old| chain::place_of(self.rows(), old, &hashes));
         let slot = self.write(old, new, &hashes);
         if let (None, Some(job)) | (Some(job), None) = (old, new) {
             self.index_attributes(tag::JOB_ATTRIBUTE, job.seq, &job.metadata, new.is_some());
@@ -37,7 +39,9 @@ impl State<'_> {
             self.note(Happened::Job(event));
         }
         let Some(old) = old else { return };
-        self.trace_job(old, new);
+        if let Some(place) = traced_place {
+            self.trace_job(old, place, new);
+        }
         let queue = old.keeping.queue_number;
         if let Some(hash) = hashes.order
             && new.is_none_or(|new| new.state.is_final())

@@ -3,11 +3,12 @@ use std::collections::BTreeMap;
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
-use crate::command::{Command, Lease, NewJob, When};
+use crate::command::{Command, Entry, Envelope, Lease, NewJob, When};
 use crate::job::{JobState, Place};
 use crate::table::{self, tag};
 use crate::testing::{World, name, new_job};
-use crate::{QueueConfig, invariant, limits, rules, view};
+use crate::trace::{Sampler, Step, Traced, Tracing, What};
+use crate::{QueueConfig, apply_observed, invariant, limits, rules, view};
 
 const JOBS: u64 = 6_000;
 /// The last rules by which a lease parks each job by itself, and nothing else does.
@@ -242,6 +243,31 @@ fn jobs_of_a_chain_count_as_in_front_and_say_why_they_wait() {
     assert_eq!((world.why(JOBS), world.why(low)), ("concurrency_limited", "deliverable"));
     world.ack(JOBS - 9).expect("acked");
     assert_eq!(detail(&world, JOBS), "another job of its concurrency key comes first");
+}
+
+/// Why the job waited, as its span says when it is cancelled.
+fn traced_reason(world: &mut World, seq: u64) -> Option<&'static str> {
+    let tracing = Tracing::new(Sampler { cluster: 1, follows_parent: false, ratio: 1.0 }, Traced::default());
+    let entry = Entry { at: world.at, commands: vec![Envelope::plain(Command::Cancel(seq)).encode()] };
+    let (_, observed) = apply_observed(&mut world.rows, 1, &entry, false, Some(tracing));
+    let waits = observed.traced.expect("it was asked for").spans.into_iter().filter_map(|span| match span.what {
+        What::Job(_, Step::Wait(why)) => Some(why),
+        _ => None,
+    });
+    let [why] = waits.collect::<Vec<_>>()[..] else { panic!("one wait") };
+    why
+}
+
+#[test]
+fn the_spans_of_a_parked_chain_say_why_its_jobs_waited_up_to_the_last_one() {
+    let mut world = world_with(rules::CHAINS, 2, |_| keyed("a"));
+    (1..=JOBS - 5).for_each(|seq| world.quick(Command::Cancel(seq)));
+    assert_eq!(traced_reason(&mut world, JOBS - 4), None);
+    assert_eq!(take(&mut world, 9), [JOBS - 3, JOBS - 2]);
+    for (seq, chains_left) in [(JOBS - 1, 1), (JOBS, 0)] {
+        assert_eq!(traced_reason(&mut world, seq), Some("concurrency_limited"));
+        assert_eq!(rows_of(&world, tag::CHAIN), chains_left);
+    }
 }
 
 #[test]

@@ -2,8 +2,6 @@
 
 use super::sampler::{Ids, Role, mix};
 use super::{OfJob, Span, Step, Under, What};
-use crate::chain;
-use crate::footprint::Hashes;
 use crate::job::{Job, JobState, Place, cut};
 use crate::row::Failures;
 use crate::run::Wait;
@@ -37,9 +35,9 @@ impl Sampled {
 }
 
 impl State<'_> {
-    /// Notes what ends with a change of a job's record.
-    pub(crate) fn trace_job(&mut self, old: &Job, new: Option<&Job>) {
-        if self.tracing.is_none() || old.state.is_final() || new.is_some_and(|new| new.state == old.state) {
+    /// Notes what ends with a change of a job's record. `place` is where it waited.
+    pub(crate) fn trace_job(&mut self, old: &Job, place: Place, new: Option<&Job>) {
+        if old.state.is_final() || new.is_some_and(|new| new.state == old.state) {
             return;
         }
         let Some(sampled) = self.sample(new.unwrap_or(old)) else { return };
@@ -49,7 +47,7 @@ impl State<'_> {
         }
         if old.state == JobState::Leased {
             self.trace_lease(&sampled, old, new);
-        } else if let Some((role, from, why)) = self.wait_of(old) {
+        } else if let Some((role, from, why)) = self.wait_of(old, place) {
             let error = new.filter(|new| new.state == JobState::Dead).map(error_of);
             self.trace(Span { error, ..sampled.span(role, mix(old.lease_token) ^ from, from, Step::Wait(why)) });
         }
@@ -106,10 +104,10 @@ impl State<'_> {
     }
 
     /// The wait that ends, since when it lasts, and why; none where the rows do not say since when.
-    fn wait_of(&self, job: &Job) -> Option<(Role, Time, Option<&'static str>)> {
+    fn wait_of(&self, job: &Job, place: Place) -> Option<(Role, Time, Option<&'static str>)> {
         Some(match (job.state, job.started_at) {
             (JobState::Ready, _) => {
-                let why = match chain::place_of(self.rows(), job, &Hashes::of(job)) {
+                let why = match place {
                     Place::Behind => Some("behind_order_key"),
                     Place::Parked | Place::Returned => Some("concurrency_limited"),
                     Place::Open | Place::Chained | Place::Nowhere => None,
