@@ -1,5 +1,5 @@
-//! What one job costs in the state machine: enqueue, lease and ack in batches of 64 over an ordered map, a tick, a list, and
-//! leases that pass a backlog.
+//! What one job costs in the state machine: enqueue, lease and ack in batches of 64 over an ordered map, a tick, a list,
+//! leases that pass a backlog, and admission's look at lanes.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -200,5 +200,29 @@ fn chains(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, ticks, delays, marks, passing, chains);
+/// What a tick of admission reads of a queue with many lanes, beside all of them.
+fn lanes(c: &mut Criterion) {
+    const LOOKS: usize = 4_096;
+    const PAGE: usize = 512;
+    let (mut group, queue) = (c.benchmark_group("lanes"), name("bench"));
+    group.sample_size(20);
+    for projects in [5_000, 50_000] {
+        let mut rows = Rows::new();
+        one(&mut rows, 1_000, Command::Raise(Rules::of_number(rules::NEWEST)));
+        for first in (0..projects).step_by(1_000) {
+            let jobs = (first..first + 1_000).map(|n| NewJob { project: name(&format!("p{n}")), ..job(8) });
+            one(&mut rows, 1_000, Command::Enqueue(jobs.collect()));
+        }
+        group.bench_function(format!("all of {projects}"), |b| {
+            b.iter(|| view::lanes(&rows, &queue, usize::MAX).expect("a queue"));
+        });
+        group.bench_function(format!("a tick's pages of {projects}"), |b| {
+            let page = |from, _| view::lanes_from(&rows, &queue, from, PAGE).1;
+            b.iter(|| (0..LOOKS / PAGE).try_fold(0, page).expect("more lanes"));
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(all, benches, ticks, delays, marks, passing, chains, lanes);
 criterion_main!(all);

@@ -1,5 +1,6 @@
 //! What a snapshot costs beside the rows that changed, by how many did not: under the rules that made it cheaper, and before.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use bravo_model::{Command, Entry, Envelope, Key, Read, Reply, Txn, Value, apply}
 use bravo_storage::cache::PageBlocks;
 use bravo_storage::snapshot::{Base, SnapshotName, SnapshotWriter};
 use bravo_storage::state::{MemoryEngine, SpillTable, StateOptions, StateStore};
-use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};
+use criterion::{BatchSize, BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};
 
 /// A row that fills a piece.
 static ROW: [u8; 128 << 10] = [0; 128 << 10];
@@ -19,6 +20,8 @@ const ADDED: u64 = 200_000;
 const ENDED: u64 = 20_000;
 /// They take turns, so jobs are leased all over the ready order.
 const PROJECTS: u64 = 10_000;
+/// Rows of 256 bytes.
+const PAYLOADS: u64 = 400_000;
 
 struct Replica {
     folder: tempfile::TempDir,
@@ -50,6 +53,15 @@ impl Replica {
     fn with_scattered(rows: u64, rules: u32) -> Self {
         let mut replica = Self::new(128 << 20, rules);
         (0..rows / ADDED).for_each(|_| replica.snapshot(ADDED));
+        replica
+    }
+
+    fn with_payloads() -> Self {
+        let mut replica = Self::new(1, rules::NEWEST);
+        for number in 0..PAYLOADS {
+            replica.store.put(payload_key(number), text(number));
+        }
+        replica.snapshot(0);
         replica
     }
 
@@ -158,6 +170,14 @@ impl Replica {
     }
 }
 
+fn text(number: u64) -> Value {
+    blake3::hash(&number.to_be_bytes()).to_hex().repeat(4).into()
+}
+
+fn payload_key(number: u64) -> Key {
+    Key::new(&[&[1][..], &number.to_be_bytes()].concat())
+}
+
 fn scattered_key(number: u64) -> Key {
     Key::new(&[&[0], &blake3::hash(&number.to_be_bytes()).as_bytes()[..16]].concat())
 }
@@ -210,27 +230,55 @@ fn many_projects(c: &mut Criterion) {
     group.finish();
 }
 
-/// One of 400,000 rows of 256 bytes is read from its piece: without blocks, with room for a tenth of them, and for all.
+/// A payload is read from its piece: without blocks, with room for a tenth of them, and for all.
 fn reads_in_no_order(c: &mut Criterion) {
-    const ROWS: u64 = 400_000;
-    let key = |number: u64| Key::new(&[&[1][..], &number.to_be_bytes()].concat());
-    let filled = || {
-        let mut replica = Replica::new(1, rules::NEWEST);
-        for number in 0..ROWS {
-            replica.store.put(key(number), blake3::hash(&number.to_be_bytes()).to_hex().repeat(4).into());
-        }
-        replica.snapshot(0);
-        replica
-    };
     let (mut group, mut replica) = (c.benchmark_group("in no order"), None);
     for (name, disk_bytes) in [("no blocks", 0), ("few blocks", 10 << 20), ("blocks", 512 << 20)] {
         let (mut store, mut number) = (None, 1_u64);
         group.bench_function(name, |b| {
-            let store = store.get_or_insert_with(|| replica.get_or_insert_with(filled).opened(disk_bytes));
+            let store =
+                store.get_or_insert_with(|| replica.get_or_insert_with(Replica::with_payloads).opened(disk_bytes));
             b.iter(|| {
                 number = number.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                store.get(&key((number >> 32) % ROWS)).expect("a row")
+                store.get(&payload_key((number >> 32) % PAYLOADS)).expect("a row")
             });
+        });
+    }
+    group.finish();
+}
+
+/// What a leader reads after a link broke with nine tenths of a snapshot sent.
+fn transfers(c: &mut Criterion) {
+    let (mut group, mut replica) = (c.benchmark_group("a broken transfer"), None);
+    group.sample_size(20);
+    for (name, tenths) in [("begins anew", 0), ("goes on", 9)] {
+        group.bench_function(name, |b| {
+            let file = &replica.get_or_insert_with(Replica::with_payloads).base.as_ref().expect("a snapshot").file;
+            let send = |offset| io::copy(&mut file.whole_from(offset).expect("a sound snapshot"), &mut io::sink());
+            let offset = send(0).expect("its bytes") / 10 * tenths;
+            b.iter(|| send(offset).expect("the rest"));
+        });
+    }
+    group.finish();
+}
+
+/// A snapshot of 50,000 new payloads of 256 bytes that do not get smaller, and of as many that do.
+fn payloads(c: &mut Criterion) {
+    let mut group = c.benchmark_group("payloads");
+    group.sample_size(20);
+    let noise = |number: u64| {
+        let mut bytes = vec![0; 256];
+        blake3::Hasher::new().update(&number.to_be_bytes()).finalize_xof().fill(&mut bytes);
+        Value::from(bytes)
+    };
+    for (name, payload) in [("noise", noise as fn(u64) -> Value), ("text", text)] {
+        let filled = || {
+            let mut replica = Replica::new(1 << 30, rules::NEWEST);
+            (0..50_000).for_each(|number| replica.store.put(payload_key(number), payload(number)));
+            replica
+        };
+        group.bench_function(name, |b| {
+            b.iter_batched_ref(filled, |replica| replica.snapshot(0), BatchSize::PerIteration)
         });
     }
     group.finish();
@@ -286,5 +334,5 @@ fn benches(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, reads_after_a_start, many_projects, reads_in_no_order);
+criterion_group!(all, benches, reads_after_a_start, many_projects, reads_in_no_order, transfers, payloads);
 criterion_main!(all);
