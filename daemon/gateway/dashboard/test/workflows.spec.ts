@@ -93,6 +93,29 @@ test("a workflow is signalled, rejected, retried, paused, approved and cancelled
     await expect(dashboard.state).toHaveText("cancelled");
 });
 
+test("nobody asks why a workflow waits once it is shown as ended", async ({ dashboard, page, work }) => {
+    // The reasons come between the render that shows the end and its effects. The action has outdated them by then.
+    await page.addInitScript(() => {
+        const realFetch = window.fetch.bind(window);
+        const ended = new Promise<void>((resolve) => {
+            new MutationObserver(() => {
+                if (document.querySelector(".title .badge")?.textContent === "cancelled") resolve();
+            }).observe(document, { subtree: true, childList: true, characterData: true });
+        });
+        const none = Object.assign(new Response(), { text: () => Promise.resolve('{"tasks": []}') });
+        window.fetch = (address, init) =>
+            typeof address === "string" && address.includes("/why") ? ended.then(() => none) : realFetch(address, init);
+    });
+    const asked: string[] = [];
+    page.on("request", (request) => asked.push(new URL(request.url()).pathname));
+    await dashboard.open(`workflows/${await work.start("Voucher", { tasks: [{ id: "pay", wait_signal: "paid" }] })}`);
+    await dashboard.confirm("Cancel");
+    await expect(dashboard.state).toHaveText("cancelled");
+    await dashboard.open("inbox");
+    await expect(page.getByRole("heading", { name: "Inbox" })).toBeVisible();
+    expect(asked).not.toContain("/api/v1");
+});
+
 test("a graph has each task behind those that it depends on, at both widths", async ({ dashboard, page, work }) => {
     const after = { d: ["a", "c"], c: ["b"], b: ["a"], a: [], e: ["a"] };
     const tasks = Object.entries(after).map(([id, depends_on]) => ({ id, depends_on, wait_signal: id }));

@@ -17,13 +17,15 @@ export const SELDOM_MS = 15_000;
  */
 export function useLoad<T>(key: string | undefined, load: () => Promise<T>, everyMs = 0, busyMs = everyMs): Loaded<T> {
     const [state, setState] = useState<Loaded<T> & { key?: string }>({});
-    const latest = useRef({ load, everyMs, busyMs });
-    latest.current = { load, everyMs, busyMs };
+    const latest = useRef({ key, load, everyMs, busyMs });
+    latest.current = { key, load, everyMs, busyMs };
     useEffect(() => {
         if (key === undefined) return undefined;
         let [isOver, isLoading, isOutdated] = [false, false, false];
         let loadedAt = -Infinity;
         const run = async (isForced: boolean): Promise<void> => {
+            // An effect ends only after the next paint. Until then `load` may be that of another key, or of none.
+            if (latest.current.key !== key) return;
             // An answer that was asked for before an action may not show it.
             isOutdated = isLoading && (isOutdated || isForced);
             const pauseMs = round.value.isBusy ? latest.current.busyMs : latest.current.everyMs;
