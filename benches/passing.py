@@ -24,6 +24,7 @@ WORK_S = 0.02
 ASKS = 200
 KEYS = 10
 SLOTS = 8
+TENANTS = 5_000
 
 
 def until_leased(cluster: Cluster, fields: Json, labels: dict[str, str]) -> str:
@@ -47,6 +48,14 @@ def slots(cluster: Cluster, jobs: int) -> None:
     fill(cluster, Kind(lambda number: {"concurrency_key": f"k{number % KEYS}"}), range(jobs))
     waited = until_leased(cluster, {}, {})
     print(f"behind {jobs} jobs of {KEYS} concurrency keys with {SLOTS} slots: {waited}, {cluster.memory_mib()} MiB")
+
+
+def tenants(cluster: Cluster, jobs: int) -> None:
+    cluster.bravo("queue", "put", QUEUE, "--max-ready", 1_000_000_000, "--concurrency-per-key", SLOTS)
+    began = cluster.cpu_seconds()
+    fill(cluster, Kind(lambda number: {"concurrency_key": "k", "fairness_key": f"t{number % TENANTS}"}), range(jobs))
+    print(f"{jobs} jobs of one concurrency key and {TENANTS} fairness keys: {cluster.cpu_seconds() - began:.0f} CPU-s")
+    print(f"  behind them: {until_leased(cluster, {}, {})}, {cluster.memory_mib()} MiB", flush=True)
 
 
 def hosts(cluster: Cluster, jobs: int) -> None:
@@ -95,7 +104,7 @@ def journals(cluster: Cluster, jobs: int) -> None:
     observe(cluster, NEIGHBOUR, f"{runs} runs of {STEPS} steps are purged", lambda: sweep(cluster, "purge"))
 
 
-CASES = {"key": key, "slots": slots, "hosts": hosts, "deadlines": deadlines, "journals": journals}
+CASES = {"key": key, "slots": slots, "tenants": tenants, "hosts": hosts, "deadlines": deadlines, "journals": journals}
 
 
 def main() -> None:

@@ -191,13 +191,36 @@ fn chains(c: &mut Criterion) {
             });
             let rows = backlog(BACKLOG, keys);
             group.bench_function(format!("lease 20,000 of {whose}, rules {rules}"), |b| {
-                let lease_all =
-                    |rows: &mut Rows| (0..BACKLOG.div_ceil(JOBS)).for_each(|_| _ = one(rows, 2_000, lease()));
-                b.iter_batched_ref(|| rows.clone(), lease_all, BatchSize::PerIteration);
+                b.iter_batched_ref(|| rows.clone(), lease_backlog, BatchSize::PerIteration);
             });
         }
     }
     group.finish();
+}
+
+/// The same where the backlog of one key is spread over fairness keys.
+fn chains_of_lanes(c: &mut Criterion) {
+    let mut group = c.benchmark_group("chains of lanes");
+    group.sample_size(10);
+    let asker = Lease::new(name("bench"), name("worker"), JOBS);
+    for (lanes, rules) in [200, BACKLOG].into_iter().flat_map(|n| [(n, rules::CHAINS), (n, rules::CLASS_BACKLOGS)]) {
+        let spread = |n: u32| NewJob { fairness_key: Some((n % lanes).to_string()), ..keyed(0) };
+        let mut bench = |what: &str, rows: Rows, work: &dyn Fn(&mut Rows)| {
+            group.bench_function(format!("{what} 20,000 of {lanes} fairness keys, rules {rules}"), |b| {
+                b.iter_batched_ref(|| rows.clone(), work, BatchSize::PerIteration);
+            });
+        };
+        let mut saturated = with_backlog(rules, 8, spread);
+        one(&mut saturated, 1_000, Command::Enqueue(vec![NewJob { priority: 0, ..job(256) }]));
+        bench("pass", saturated, &|rows| _ = lease_until(rows, &asker));
+        bench("lease", with_backlog(rules, BACKLOG, spread), &lease_backlog);
+        bench("enqueue", Rows::new(), &|rows| *rows = with_backlog(rules, BACKLOG, spread));
+    }
+    group.finish();
+}
+
+fn lease_backlog(rows: &mut Rows) {
+    (0..BACKLOG.div_ceil(JOBS)).for_each(|_| _ = one(rows, 2_000, lease()));
 }
 
 /// What a tick of admission reads of a queue with many lanes, beside all of them.
@@ -224,5 +247,5 @@ fn lanes(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, ticks, delays, marks, passing, chains, lanes);
+criterion_group!(all, benches, ticks, delays, marks, passing, chains, chains_of_lanes, lanes);
 criterion_main!(all);

@@ -8,12 +8,14 @@
 //! The jobs of a chain share their key, lane, priority and sticky slot, so a worker may have all of them or none, and takes them in
 //! their order. While the chain is open they all count as in the ready order: estimates and fair shares are what they would be
 //! without it. A lease that finds the key saturated parks the chain. Its jobs then come back one by one, as other parked jobs do.
+//! The next backlog of the key opens it again. So the lane of a chained job is that of its chain, whatever its record says.
 
 use serde::{Deserialize, Serialize};
 
 use crate::footprint::{Hashes, slot_key, slot_of};
 use crate::job::{Job, Place};
 use crate::row::{self, Slot, step};
+use crate::rules;
 use crate::state::State;
 use crate::table::{self, tag};
 use crate::txn::{Key, Read};
@@ -55,24 +57,26 @@ pub(crate) fn key_of(job: &Job, hashes: &Hashes) -> Option<Key> {
 
 /// Where a job waits as far as leases and counts go: a chained one is open or parked, as its chain is.
 pub(crate) fn place_of(rows: &(impl Read + ?Sized), job: &Job, hashes: &Hashes) -> Place {
-    if job.keeping.place != Place::Chained {
-        return job.keeping.place;
-    }
-    match key_of(job, hashes).and_then(|key| row::read::<Chain>(rows, &key)) {
-        Some(Chain { lane: None, .. }) => Place::Parked,
-        _ => Place::Open,
+    match chain_of(rows, job, hashes) {
+        Some((_, Chain { lane: None, .. })) => Place::Parked,
+        _ if job.keeping.place == Place::Chained => Place::Open,
+        _ => job.keeping.place,
     }
 }
 
-/// Those that are in the ready order, among so many chains of a queue.
-pub(crate) fn open_chains(rows: &(impl Read + ?Sized), queue: u32, looks: usize) -> Vec<(Key, Chain)> {
-    let (prefix, mut chains) = (table::by_queue(tag::CHAIN, queue), Vec::new());
-    row::walk(rows, &prefix, &prefix, &mut |key, value| {
-        chains.extend(row::parse::<Chain>(rows, key, value).map(|chain| (*key, chain)));
-        chains.len() < looks
-    });
-    chains.retain(|(_, chain)| chain.lane.is_some());
-    chains
+/// The chain of a chained job.
+pub(crate) fn chain_of(rows: &(impl Read + ?Sized), job: &Job, hashes: &Hashes) -> Option<(Key, Chain)> {
+    if job.keeping.place != Place::Chained {
+        return None;
+    }
+    let key = key_of(job, hashes)?;
+    Some((key, row::read(rows, &key)?))
+}
+
+/// Visits the chains of a queue while `visit` says so.
+pub(crate) fn walk(rows: &(impl Read + ?Sized), queue: u32, mut visit: impl FnMut(Key, Chain) -> bool) {
+    let prefix = table::by_queue(tag::CHAIN, queue);
+    row::walk(rows, &prefix, &prefix, &mut |key, value| row::parse(rows, key, value).is_none_or(|it| visit(*key, it)));
 }
 
 impl State<'_> {
@@ -84,9 +88,30 @@ impl State<'_> {
             return Place::Chained;
         }
         job.keeping.lane = self.lane_for(job);
-        // A job that keeps a place before a parked chain may be the one that a free slot is for.
-        let may_join = chain.is_none_or(|parked| parked.first < job.ready_seq);
-        if may_join && self.has_key_backlog(job, hashes) { Place::Chained } else { Place::Open }
+        let may_join = self.has_key_backlog(job, hashes)
+            && match chain {
+                None => true,
+                // Parked, it would lose its lane's turn to the backlog that is open.
+                Some(_) if self.rules >= rules::REOPENED_CHAINS => self.reopen_chain(job, hashes),
+                // A job that keeps a place before a parked chain may be the one that a free slot is for.
+                Some(parked) => parked.first < job.ready_seq,
+            };
+        if may_join { Place::Chained } else { Place::Open }
+    }
+
+    /// Puts the parked chain that a job belongs in back into the ready order, in that job's lane. False if its rows are damaged.
+    fn reopen_chain(&mut self, job: &Job, hashes: &Hashes) -> bool {
+        let Some(key) = key_of(job, hashes) else { return false };
+        let Some(parked) = self.read::<Chain>(&key) else { return false };
+        let Some(first) = self.read::<u64>(&parked.front(job, hashes)) else { return false };
+        let (queue, lane) = (job.keeping.queue_number, job.keeping.lane);
+        let open = Chain { lane: Some(lane), ..parked };
+        self.txn.delete(&parked.front(job, hashes));
+        self.put(open.front(job, hashes), &first);
+        self.put(key, &open);
+        self.count_parked_chain(job, hashes, false);
+        self.lane_open_by(queue, lane, job.priority, open.jobs, true);
+        true
     }
 
     /// Counts a job into its chain, which it may begin. `row` is its key in CHAINED.
@@ -144,11 +169,15 @@ impl State<'_> {
         self.lane_open_by(job.keeping.queue_number, lane, job.priority, open.jobs, false);
     }
 
-    /// Damage must not strand the jobs behind a chain's first one. So each open chain of the queue that has lost that job or its row
-    /// in READY gets a new front. Whether there was any.
-    pub(crate) fn mend_chains(&mut self, queue: u32) -> bool {
-        let mut has_mended = false;
-        for (key, mut chain) in open_chains(self.rows(), queue, usize::MAX) {
+    /// Damage must not strand the jobs behind a chain's first one. So each open chain of a priority and lane that has lost that job or
+    /// its row in READY gets a new front. Whether there was any.
+    pub(crate) fn mend_chains(&mut self, queue: u32, priority: u8, lane: u64) -> bool {
+        let (mut has_mended, mut chains) = (false, Vec::new());
+        walk(self.rows(), queue, |key, chain| {
+            chains.extend((chain.priority == priority && chain.lane == Some(lane)).then_some((key, chain)));
+            true
+        });
+        for (key, mut chain) in chains {
             while let Some((row, seq)) = row::front(self.rows(), &table::chained_in(&key)) {
                 let Some(job) = row::parse(self.rows(), &row, &seq).and_then(|seq| self.job(seq)) else {
                     self.txn.delete(&row);

@@ -23,6 +23,7 @@
 //! | 15 | jobs have marks of their projects, by which searches pass them; the due rows of workflows and of runs' waits have labels |
 //! | 16 | classes of requirements are looked up by a worker's labels; a backlog of one concurrency key is parked as it comes; what is removed or stopped counts as a tick's work; approvals have an index |
 //! | 17 | the backlog of a concurrency key waits in chains, which are parked whole |
+//! | 18 | such a backlog is counted over all fairness keys; the next backlog opens parked chains |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -35,9 +36,9 @@ use crate::table;
 use crate::txn::Read;
 
 /// The first version of bravod that knows each of the rules, from 1 on.
-const VERSIONS: [&str; 17] = [
+const VERSIONS: [&str; 18] = [
     "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0",
-    "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0",
+    "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0", "0.18.0",
 ];
 
 /// The oldest rules that this build still applies.
@@ -130,6 +131,11 @@ pub const APPROVAL_INDEX: u32 = 16;
 
 /// From these rules on the backlog of a concurrency key waits in chains.
 pub const CHAINS: u32 = 17;
+
+/// From these rules on the backlog of a concurrency key is counted over all lanes of a class.
+pub const CLASS_BACKLOGS: u32 = 18;
+/// From these rules on the next backlog of a key opens its parked chains.
+pub(crate) const REOPENED_CHAINS: u32 = 18;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

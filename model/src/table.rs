@@ -34,7 +34,7 @@
 //! | 26 NEXT | #q 9-priority class vtime lane | - | while the lane has open jobs of that priority |
 //! | 27 IDLE | #q class vtime lane | - | while the lane is kept only since it is ahead |
 //! | 28 OWN | #q 9-priority half of h16(project) vtime lane | - | as NEXT, for those who ask for one project's jobs |
-//! | 29 KEY_BACKLOG | #q 12 of h16(project, key) 9-priority lane | `u64` open jobs of the concurrency key, of a sample | while it has any, from rules 16 on |
+//! | 29 KEY_BACKLOG | #q 12 of h16(project, key) 9-priority !class, or lane before rules 18 | `u64` open jobs of the concurrency key, of a sample | while it has any, from rules 16 on |
 //! | 2a CHAIN | #q 14 of a hash of key and lane, priority, slot | how many they are, the first, and their lane unless they are parked | while it has jobs, from rules 17 on |
 //! | 2b CHAINED | the same, and ready_seq | `u64` seq | while the job is [`Place::Chained`] |
 //! | 30 DUE | time 01 seq | from rules 14 on whose it is, unless the job is leased | one per job that time will change |

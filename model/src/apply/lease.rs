@@ -99,7 +99,7 @@ impl State<'_> {
         let first = match self.find(number, lease, &mut budget.sight) {
             Found::Front(front) => front,
             Found::Empty(priority, lane) => {
-                if !self.mend_chains(number) {
+                if !self.mend_chains(number, priority, lane) {
                     self.skip_damaged(number, priority, lane);
                 }
                 budget.aside = budget.aside.saturating_sub(1);
@@ -119,16 +119,19 @@ impl State<'_> {
         }
         self.expect_events(front.len());
         for (key, seq) in front {
-            let Some(job) = seq.and_then(|seq| self.job(seq)) else {
+            let Some(mut job) = seq.and_then(|seq| self.job(seq)) else {
                 // A damaged row: nothing can be given for it, and it must not block the front.
                 self.txn.delete(&key);
                 budget.aside = budget.aside.saturating_sub(1);
-                if self.mend_chains(number) {
+                if self.mend_chains(number, first.priority, first.lane) {
                     return true;
                 }
                 continue;
             };
             let is_chained = job.keeping.place == Place::Chained;
+            if is_chained {
+                job.keeping.lane = first.lane;
+            }
             match self.meet(job, lease, budget, given) {
                 Met::Given if is_chained => {
                     budget.sight.gave();

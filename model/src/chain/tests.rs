@@ -10,6 +10,8 @@ use crate::testing::{World, name, new_job};
 use crate::trace::{Sampler, Step, Traced, Tracing, What};
 use crate::{QueueConfig, apply_observed, invariant, limits, rules, view};
 
+mod crowds;
+
 const JOBS: u64 = 6_000;
 /// The last rules by which a lease parks each job by itself, and nothing else does.
 const UNCHAINED: u32 = rules::KEY_BACKLOGS - 1;
@@ -76,7 +78,10 @@ fn work_off(world: &mut World, max: u32) -> Vec<u64> {
         }
     }
     check(world);
-    assert_eq!([tag::CHAIN, tag::CHAINED, tag::PARKED, tag::SLOT].map(|tag| rows_of(world, tag)), [0; 4]);
+    assert_eq!(
+        [tag::CHAIN, tag::CHAINED, tag::PARKED, tag::SLOT, tag::KEY_BACKLOG].map(|tag| rows_of(world, tag)),
+        [0; 5]
+    );
     given
 }
 
@@ -90,7 +95,7 @@ fn leases_to_get_past_a_backlog_do_not_grow_with_it() {
         (1, &|number| NewJob { sticky_key: Some((number % 3).to_string()), ..keyed("a") }),
     ];
     for (kind, (backlogs, job)) in kinds.into_iter().enumerate() {
-        let mut world = world_with(rules::CHAINS, 8, job);
+        let mut world = world_with(rules::NEWEST, 8, job);
         fill(&mut world, job);
         assert_eq!(open(&world), 2 * JOBS, "estimates count all of kind {kind}");
         let other = world.add(|job| job.priority = 0);
@@ -105,7 +110,7 @@ fn leases_to_get_past_a_backlog_do_not_grow_with_it() {
 #[test]
 fn a_lane_has_its_share_beside_a_long_chain_of_its_key() {
     let of = |lane: &'static str| move |_| NewJob { fairness_key: Some(lane.into()), ..keyed("a") };
-    let mut world = world_with(rules::CHAINS, 8, of("first"));
+    let mut world = world_with(rules::NEWEST, 8, of("first"));
     fill(&mut world, of("second"));
     let mut second = 0u64;
     for _ in 0..JOBS {
@@ -162,9 +167,9 @@ fn jobs_are_given_as_they_are_without_chains() {
         number => keyed(["a", "b"][number as usize % 2]),
     };
     for seed in 0..6 {
-        let [unchained, chained] = [UNCHAINED, rules::CHAINS].map(|rules| {
+        let [unchained, chained @ ..] = [UNCHAINED, rules::CHAINS, rules::NEWEST].map(|rules| {
             let (mut world, mut held, mut rng) = (near_chains(rules, &job), Vec::new(), rng(seed));
-            assert_eq!(rows_of(&world, tag::CHAINED) > JOBS / 4, rules == rules::CHAINS);
+            assert_eq!(rows_of(&world, tag::CHAINED) > JOBS / 4, rules >= rules::CHAINS);
             let mut given: Vec<_> = (0..300).map(|_| step(&mut world, &mut held, &mut rng, &job)).collect();
             check(&world);
             held.into_iter().for_each(|seq| _ = world.ack(seq));
@@ -172,7 +177,9 @@ fn jobs_are_given_as_they_are_without_chains() {
             given.push(work_off(&mut world, 50));
             given
         });
-        assert_eq!(unchained.iter().zip(&chained).position(|(one, other)| one != other), None, "seed {seed}");
+        for chained in chained {
+            assert_eq!(unchained.iter().zip(&chained).position(|(one, other)| one != other), None, "seed {seed}");
+        }
     }
 }
 
@@ -184,8 +191,8 @@ fn the_invariants_hold_among_chains_of_several_lanes() {
         number if number % 2 == 0 => NewJob { fairness_key: Some("f".into()), ..keyed("a") },
         _ => keyed("a"),
     };
-    for seed in 0..3 {
-        let (mut world, mut held, mut rng) = (near_chains(rules::CHAINS, &job), Vec::new(), rng(seed));
+    for (seed, rules) in (0..).zip([rules::CHAINS, rules::NEWEST].repeat(2)) {
+        let (mut world, mut held, mut rng) = (near_chains(rules, &job), Vec::new(), rng(seed));
         assert_eq!(rows_of(&world, tag::CHAIN), 2);
         for number in 0..300 {
             step(&mut world, &mut held, &mut rng, &job);
@@ -201,8 +208,10 @@ fn the_invariants_hold_among_chains_of_several_lanes() {
 
 #[test]
 fn a_job_that_keeps_an_older_place_goes_before_the_chain() {
-    for is_parked in [false, true] {
-        let mut world = world_with(rules::CHAINS, 2, |_| NewJob { queue: name("other"), ..new_job() });
+    for (rules, is_parked) in
+        [rules::CHAINS, rules::NEWEST].into_iter().flat_map(|rules| [(rules, false), (rules, true)])
+    {
+        let mut world = world_with(rules, 2, |_| NewJob { queue: name("other"), ..new_job() });
         let first = world.add(|job| job.order_key = Some("o".into()));
         let second = world.add(|job| *job = NewJob { order_key: Some("o".into()), ..keyed("a") });
         assert_eq!(world.lease(1), [first]);
@@ -213,25 +222,29 @@ fn a_job_that_keeps_an_older_place_goes_before_the_chain() {
         }
         world.check = true;
         world.ack(first).expect("acked");
-        assert_eq!(world.job(second).keeping.place, if is_parked { Place::Open } else { Place::Chained });
+        let is_chained = !is_parked || rules >= rules::REOPENED_CHAINS;
+        assert_eq!(world.job(second).keeping.place, if is_chained { Place::Chained } else { Place::Open });
         assert_eq!(world.lease(1), [second]);
     }
 }
 
 #[test]
-fn a_second_backlog_joins_the_parked_chain() {
-    let mut world = world_with(rules::CHAINS, 3, |_| keyed("a"));
-    let mut given = take(&mut world, 9);
-    given.iter().for_each(|seq| _ = world.ack(*seq));
-    fill(&mut world, |_| keyed("a"));
-    assert!(open(&world) < 2 * u64::from(limits::SWEEP_MAX), "{} are open", open(&world));
-    given.extend(work_off(&mut world, 2));
-    assert!(given.into_iter().eq(1..=2 * JOBS));
+fn a_second_backlog_joins_the_parked_chain_and_by_later_rules_opens_it() {
+    for (rules, is_open) in [(rules::CHAINS, false), (rules::REOPENED_CHAINS, true)] {
+        let mut world = world_with(rules, 3, |_| keyed("a"));
+        let mut given = take(&mut world, 9);
+        given.iter().for_each(|seq| _ = world.ack(*seq));
+        fill(&mut world, |_| keyed("a"));
+        let counted = if is_open { JOBS..2 * JOBS } else { 1..2 * u64::from(limits::SWEEP_MAX) };
+        assert!(counted.contains(&open(&world)), "{} are open by rules {rules}", open(&world));
+        given.extend(work_off(&mut world, 2));
+        assert!(given.into_iter().eq(1..=2 * JOBS));
+    }
 }
 
 #[test]
 fn jobs_of_a_chain_count_as_in_front_and_say_why_they_wait() {
-    let mut world = world_with(rules::CHAINS, 2, |_| keyed("a"));
+    let mut world = world_with(rules::NEWEST, 2, |_| keyed("a"));
     let [behind, low, high] = [4, 0, 9].map(|priority| world.add(|job| job.priority = priority));
     (1..=JOBS - 10).for_each(|seq| world.quick(Command::Cancel(seq)));
     world.check = true;
@@ -260,7 +273,7 @@ fn traced_reason(world: &mut World, seq: u64) -> Option<&'static str> {
 
 #[test]
 fn the_spans_of_a_parked_chain_say_why_its_jobs_waited_up_to_the_last_one() {
-    let mut world = world_with(rules::CHAINS, 2, |_| keyed("a"));
+    let mut world = world_with(rules::NEWEST, 2, |_| keyed("a"));
     (1..=JOBS - 5).for_each(|seq| world.quick(Command::Cancel(seq)));
     assert_eq!(traced_reason(&mut world, JOBS - 4), None);
     assert_eq!(take(&mut world, 9), [JOBS - 3, JOBS - 2]);
@@ -272,7 +285,7 @@ fn the_spans_of_a_parked_chain_say_why_its_jobs_waited_up_to_the_last_one() {
 
 #[test]
 fn a_chain_that_no_worker_can_do_holds_up_no_other_job_of_its_key() {
-    let mut world = world_with(rules::CHAINS, 1, |_| NewJob { requirements: gpu(), ..keyed("a") });
+    let mut world = world_with(rules::NEWEST, 1, |_| NewJob { requirements: gpu(), ..keyed("a") });
     for seq in [(); 3].map(|()| world.add(|job| *job = keyed("a"))) {
         assert_eq!(world.lease(9), [seq]);
         world.ack(seq).expect("acked");
@@ -281,7 +294,7 @@ fn a_chain_that_no_worker_can_do_holds_up_no_other_job_of_its_key() {
 
 #[test]
 fn jobs_of_a_parked_chain_that_are_cancelled_let_no_others_back() {
-    let mut world = world_with(rules::CHAINS, 2, |_| keyed("a"));
+    let mut world = world_with(rules::NEWEST, 2, |_| keyed("a"));
     take(&mut world, 9).into_iter().for_each(|seq| _ = world.ack(seq));
     (JOBS / 2..JOBS).for_each(|seq| world.quick(Command::Cancel(seq)));
     assert_eq!((open(&world), world.state(JOBS)), (2, Some(JobState::Ready)));
@@ -290,9 +303,9 @@ fn jobs_of_a_parked_chain_that_are_cancelled_let_no_others_back() {
 
 #[test]
 fn a_backlog_from_earlier_rules_is_worked_off_with_one_that_came_after_it() {
-    for (rules, slots) in [(UNCHAINED, 4), (rules::KEY_BACKLOGS, 1), (rules::KEY_BACKLOGS, 4)] {
+    for (rules, slots) in [(UNCHAINED, 4), (rules::KEY_BACKLOGS, 1), (rules::KEY_BACKLOGS, 4), (rules::CHAINS, 4)] {
         let mut world = world_with(rules, slots, |_| keyed("a"));
-        world.raise(rules::CHAINS);
+        world.raise(rules::NEWEST);
         fill(&mut world, |_| keyed("a"));
         assert!(rows_of(&world, tag::CHAINED) > JOBS / 2);
         assert!(work_off(&mut world, 3).into_iter().eq(1..=2 * JOBS));
@@ -303,7 +316,7 @@ fn a_backlog_from_earlier_rules_is_worked_off_with_one_that_came_after_it() {
 fn damage_at_the_front_of_a_chain_strands_no_job_behind_it() {
     let first = JOBS - 3;
     for (lost, given) in [(table::by_seq(tag::JOB, first), first + 1), (table::ready(1, 4, 0, 0, first), first)] {
-        let mut world = world_with(rules::CHAINS, 9, |_| keyed("a"));
+        let mut world = world_with(rules::NEWEST, 9, |_| keyed("a"));
         (1..first).for_each(|seq| world.quick(Command::Cancel(seq)));
         world.rows.remove(&lost).expect("it was there");
         assert!(world.lease(9).into_iter().eq(given..=JOBS));

@@ -9,19 +9,16 @@ use crate::row;
 use crate::table;
 use crate::txn::Key;
 
-/// A chain counts its jobs and knows the first, whose seq is in the row that stands for it. Those of an open one have its lane.
+/// A chain counts its jobs and knows the first, whose seq is in the row that stands for it.
 pub(super) fn chains_match(census: &Census) -> Vec<String> {
     let mut recount: BTreeMap<Key, Chain> = BTreeMap::new();
     let mut wrong = Vec::new();
     for job in census.jobs.values().filter(|job| job.keeping.place == Place::Chained) {
         let Some(row) = census.footprints.get(&job.seq).and_then(|rows| rows.place) else { continue };
-        let lane = census.place(job).is_open().then_some(job.keeping.lane);
+        let lane = census.chain(job).and_then(|chain| chain.lane);
         let found = Chain { jobs: 0, first: job.ready_seq, priority: job.priority, lane };
         let chain = recount.entry(table::chain_of(&row)).or_insert(found);
         (chain.jobs, chain.first) = (chain.jobs + 1, chain.first.min(job.ready_seq));
-        if chain.lane != lane {
-            wrong.push(format!("job {} has another lane than its chain", job.seq));
-        }
     }
     if recount != census.chains {
         wrong.push(format!("counted {:?}, found {recount:?}", census.chains));

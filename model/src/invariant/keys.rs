@@ -98,7 +98,8 @@ fn overtaken(census: &Census, slots: &BTreeMap<Key, Slot>) -> Vec<String> {
 pub(super) fn key_backlogs_are_there(census: &Census) -> Vec<String> {
     let mut recount: BTreeMap<Key, u64> = BTreeMap::new();
     let sample = census.jobs.values().filter(|job| job.keeping.place.is_open() && key_backlog::is_counted(job.seq));
-    for key in sample.filter_map(|job| key_backlog::key_of(job, &Hashes::of(job))) {
+    let rows = |job| [key_backlog::of_lane, key_backlog::of_class].map(|row| row(job, &Hashes::of(job)));
+    for key in sample.flat_map(rows).flatten() {
         *recount.entry(key).or_default() += 1;
     }
     let wrong = |(key, value): (Key, _)| {
@@ -125,7 +126,8 @@ pub(super) fn lanes_match(census: &Census) -> Vec<String> {
     }
     let mut recount: BTreeMap<(u32, u64), Lane> = BTreeMap::new();
     for job in census.jobs.values() {
-        let waits_in = lanes.get(&(job.keeping.queue_number, job.keeping.lane)).filter(|_| census.place(job).is_open());
+        let id = (job.keeping.queue_number, census.chain(job).and_then(|chain| chain.lane).unwrap_or(job.keeping.lane));
+        let waits_in = lanes.get(&id).filter(|_| census.place(job).is_open());
         let is_for = |lane: &Lane| {
             lane.project == job.project.as_str()
                 && lane.requirements == job.requirements
@@ -134,7 +136,7 @@ pub(super) fn lanes_match(census: &Census) -> Vec<String> {
         if waits_in.is_some_and(|lane| !is_for(lane)) {
             wrong.push(format!("job {} waits in the lane of others: {waits_in:?}", job.seq));
         }
-        let lane = recount.entry((job.keeping.queue_number, job.keeping.lane)).or_default();
+        let lane = recount.entry(id).or_default();
         if census.place(job).is_open() {
             lane.open.iter_mut().skip(usize::from(job.priority)).take(1).for_each(|open| *open += 1);
         }

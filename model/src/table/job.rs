@@ -58,9 +58,9 @@ pub fn parked(queue: u32, hash: &H16, priority: u8, ready_seq: u64) -> Key {
     key(tag::PARKED, &[&queue.to_be_bytes(), hash, &[rank(priority)], &ready_seq.to_be_bytes()])
 }
 
-/// KEY_BACKLOG.
-pub(crate) fn key_backlog(queue: u32, hash: &H16, priority: u8, lane: u64) -> Key {
-    key(tag::KEY_BACKLOG, &[&queue.to_be_bytes(), &hash[..12], &[rank(priority)], &lane.to_be_bytes()])
+/// KEY_BACKLOG. `among` stands for a lane or class.
+pub(crate) fn key_backlog(queue: u32, hash: &H16, priority: u8, among: u64) -> Key {
+    key(tag::KEY_BACKLOG, &[&queue.to_be_bytes(), &hash[..12], &[rank(priority)], &among.to_be_bytes()])
 }
 
 /// CHAINED, of the chain with this key in CHAIN.

@@ -109,16 +109,23 @@ fn in_order(rows: &impl Read, job: &Job, def: &QueueDefinition, stats: &Stats, n
         return because("behind", "another job of its concurrency key comes first", None);
     }
     match in_front(rows, job) {
-        0 => because("deliverable", "it is next", None),
-        BEHIND_MAX => because("behind", format!("at least {BEHIND_MAX} jobs are in front of it"), None),
-        jobs => because("behind", format!("{jobs} jobs are in front of it"), None),
+        InFront::Exactly(0) | InFront::AtLeast(0) => because("deliverable", "it is next", None),
+        InFront::AtLeast(jobs) => because("behind", format!("at least {jobs} jobs are in front of it"), None),
+        InFront::Exactly(jobs) => because("behind", format!("{jobs} jobs are in front of it"), None),
     }
+}
+
+enum InFront {
+    Exactly(u64),
+    AtLeast(u64),
 }
 
 /// Jobs in the ready order before this one: of higher priority, and of its own lane and priority, whatever
 /// their slots.
-fn in_front(rows: &impl Read, job: &Job) -> u64 {
-    let (queue, lane, priority) = (job.keeping.queue_number, job.keeping.lane, job.priority);
+fn in_front(rows: &impl Read, job: &Job) -> InFront {
+    let (queue, priority) = (job.keeping.queue_number, job.priority);
+    let own_chain = chain::chain_of(rows, job, &Hashes::of(job));
+    let lane = own_chain.and_then(|(_, chain)| chain.lane).unwrap_or(job.keeping.lane);
     let mut jobs = 0;
     let mut count = |from: &Key, to: &Key| {
         rows.scan(from, to, &mut |_, _| {
@@ -129,28 +136,34 @@ fn in_front(rows: &impl Read, job: &Job) -> u64 {
     };
     let higher = (table::by_queue(tag::READY, queue), table::ready_lane(queue, priority, 0));
     if count(&higher.0, &higher.1) >= BEHIND_MAX {
-        return BEHIND_MAX;
+        return InFront::AtLeast(BEHIND_MAX);
     }
     let own = table::ready_lane(queue, priority, lane);
     let (mut from, end) = (own, table::after(&own));
     while let Some((key, _)) = rows.first(&from, &end) {
         let slot = table::slot_of(&key);
         if count(&key, &table::ready(queue, priority, lane, slot, job.ready_seq)) >= BEHIND_MAX {
-            return BEHIND_MAX;
+            return InFront::AtLeast(BEHIND_MAX);
         }
         let Some(next) = slot.checked_add(1) else { break };
         from = table::ready_slot(queue, priority, lane, next);
     }
+    let mut chains = Vec::from_iter(own_chain);
+    chain::walk(rows, queue, |key, chain| {
+        chains.extend(Some((key, chain)).filter(|other| Some(*other) != own_chain));
+        chains.len() < CHAINS_MAX
+    });
+    let is_whole = chains.len() < CHAINS_MAX;
     // The first job of each chain was counted.
-    for (key, chain) in chain::open_chains(rows, queue, CHAINS_MAX) {
+    for (key, chain) in chains.into_iter().filter(|(_, chain)| chain.lane.is_some()) {
         let before = match chain.priority.cmp(&priority) {
             Ordering::Greater => u64::MAX,
             Ordering::Equal if chain.lane == Some(lane) && chain.first < job.ready_seq => job.ready_seq,
             _ => continue,
         };
         if count(&table::after(&table::chained(&key, chain.first)), &table::chained(&key, before)) >= BEHIND_MAX {
-            return BEHIND_MAX;
+            return InFront::AtLeast(BEHIND_MAX);
         }
     }
-    jobs
+    if is_whole { InFront::Exactly(jobs) } else { InFront::AtLeast(jobs) }
 }
