@@ -202,7 +202,6 @@ fn chains(c: &mut Criterion) {
 fn chains_of_lanes(c: &mut Criterion) {
     let mut group = c.benchmark_group("chains of lanes");
     group.sample_size(10);
-    let asker = Lease::new(name("bench"), name("worker"), JOBS);
     for (lanes, rules) in [200, BACKLOG].into_iter().flat_map(|n| [(n, rules::CHAINS), (n, rules::CLASS_BACKLOGS)]) {
         let spread = |n: u32| NewJob { fairness_key: Some((n % lanes).to_string()), ..keyed(0) };
         let mut bench = |what: &str, rows: Rows, work: &dyn Fn(&mut Rows)| {
@@ -210,13 +209,15 @@ fn chains_of_lanes(c: &mut Criterion) {
                 b.iter_batched_ref(|| rows.clone(), work, BatchSize::PerIteration);
             });
         };
-        let mut saturated = with_backlog(rules, 8, spread);
-        one(&mut saturated, 1_000, Command::Enqueue(vec![NewJob { priority: 0, ..job(256) }]));
-        bench("pass", saturated, &|rows| _ = lease_until(rows, &asker));
+        bench("park", with_backlog(rules, 8, spread), &park_backlog);
         bench("lease", with_backlog(rules, BACKLOG, spread), &lease_backlog);
         bench("enqueue", Rows::new(), &|rows| *rows = with_backlog(rules, BACKLOG, spread));
     }
     group.finish();
+}
+
+fn park_backlog(rows: &mut Rows) {
+    while matches!(one(rows, 2_000, lease()), Reply::Leased(leased) if leased.more) {}
 }
 
 fn lease_backlog(rows: &mut Rows) {
