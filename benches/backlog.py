@@ -48,12 +48,12 @@ def fill(cluster: Cluster, jobs: int) -> float:
     return time.monotonic() - began
 
 
-def digests(cluster: Cluster, jobs: int) -> str:
+def digests(cluster: Cluster, jobs: int, *options: str) -> str:
     """Compares the replicas while so many jobs are added."""
     with ThreadPoolExecutor() as threads:
         filling = threads.submit(fill, cluster, jobs)
         began = time.monotonic()
-        answer = json.loads(cluster.bravo("cluster", "digest", "--output", "json", "--timeout-ms", 600_000))
+        answer = json.loads(cluster.bravo("cluster", "digest", *options, "--output", "json", "--timeout-ms", 600_000))
         took = time.monotonic() - began
         fewest = min(len(partition["replicas"]) for partition in answer["partitions"])
         return f"digests, {fewest} of each partition, take {took:.1f} s; {jobs} jobs meanwhile {filling.result():.1f} s"
@@ -91,6 +91,7 @@ def main() -> None:
         print(f"memory {full.memory_mib()} MiB")
         print("a killed node is ready after", ", ".join(f"{full.restart_s(id):.1f} s" for id in full.urls))
         print(f"{digests(full, args.jobs // 10)}; memory {full.memory_mib()} MiB")
+        print(f"full {digests(full, args.jobs // 10, '--full')}; memory {full.memory_mib()} MiB")
         print(f"the backlog is worked off at {full.work_off():.0f} jobs/s; memory {full.memory_mib()} MiB")
         with backups(full):
             print(f"while each node takes backups, at {full.work_off():.0f} jobs/s; memory {full.memory_mib()} MiB")

@@ -23,6 +23,7 @@ READS = (
     f"queues/{QUEUE}",
     "queues",
     "cluster",
+    "cluster/digest",
     "workers",
     "approvals",
     "questions",

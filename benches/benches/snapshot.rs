@@ -284,6 +284,29 @@ fn payloads(c: &mut Criterion) {
     group.finish();
 }
 
+/// The digest of a backlog after one row has changed: by reading all rows, as under rules before 19, and from stored sums.
+fn digests(c: &mut Criterion) {
+    let mut group = c.benchmark_group("digest");
+    group.sample_size(10).sampling_mode(SamplingMode::Flat);
+    for pieces in [400, 4_000, 40_000] {
+        let mut replica = None;
+        for name in ["all rows", "sums"] {
+            group.bench_function(BenchmarkId::new(name, pieces), |b| {
+                let Replica { store, base, .. } =
+                    replica.get_or_insert_with(|| Replica::with_backlog(pieces, rules::ROW_SUMS));
+                store.put(Key::new(&[2]), Value::new());
+                let (base, view) = (base.as_ref().expect("a snapshot"), store.freeze());
+                if name == "sums" {
+                    b.iter(|| base.summands(&view).expect("room").sum_unless(|| false).expect("a sum"));
+                } else {
+                    b.iter(|| base.detach(&view).expect("room").digest().expect("a digest"));
+                }
+            });
+        }
+    }
+    group.finish();
+}
+
 fn benches(c: &mut Criterion) {
     let mut group = c.benchmark_group("snapshot");
     group.sample_size(10);
@@ -334,5 +357,5 @@ fn benches(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, reads_after_a_start, many_projects, reads_in_no_order, transfers, payloads);
+criterion_group!(all, benches, reads_after_a_start, many_projects, reads_in_no_order, transfers, payloads, digests);
 criterion_main!(all);

@@ -23,7 +23,15 @@ impl Client {
 
     /// Digests of the replicas' states, each group's at one applied index.
     pub async fn digest(&self, at: Option<u64>) -> Result<proto::DigestResponse, Error> {
-        let request = proto::DigestRequest { at };
+        self.ask_digest(proto::DigestRequest { at, full: false }).await
+    }
+
+    /// The same, but replicas read all of their rows. That takes long with a large backlog.
+    pub async fn full_digest(&self) -> Result<proto::DigestResponse, Error> {
+        self.ask_digest(proto::DigestRequest { at: None, full: true }).await
+    }
+
+    async fn ask_digest(&self, request: proto::DigestRequest) -> Result<proto::DigestResponse, Error> {
         self.call(request, Repeat::Always, |link, request| async move { link.cluster().digest(request).await }).await
     }
 

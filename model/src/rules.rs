@@ -24,6 +24,7 @@
 //! | 16 | classes of requirements are looked up by a worker's labels; a backlog of one concurrency key is parked as it comes; what is removed or stopped counts as a tick's work; approvals have an index |
 //! | 17 | the backlog of a concurrency key waits in chains, which are parked whole |
 //! | 18 | such a backlog is counted over all fairness keys; the next backlog opens parked chains |
+//! | 19 | no other rows; snapshots have the sums of their rows' hashes, of which digests are made |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -36,9 +37,9 @@ use crate::table;
 use crate::txn::Read;
 
 /// The first version of bravod that knows each of the rules, from 1 on.
-const VERSIONS: [&str; 18] = [
+const VERSIONS: [&str; 19] = [
     "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0",
-    "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0", "0.18.0",
+    "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0", "0.18.0", "0.19.0",
 ];
 
 /// The oldest rules that this build still applies.
@@ -136,6 +137,9 @@ pub const CHAINS: u32 = 17;
 pub const CLASS_BACKLOGS: u32 = 18;
 /// From these rules on the next backlog of a key opens its parked chains.
 pub(crate) const REOPENED_CHAINS: u32 = 18;
+
+/// From these rules on a digest is a sum of the rows' hashes, and no node goes back to a version that cannot open snapshots with sums.
+pub const ROW_SUMS: u32 = 19;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

@@ -234,8 +234,8 @@ def differences(was: Any, now: Any, place: str) -> Iterator[str]:
 
 
 def make(bravod: str, folder: Path) -> None:
-    folder.mkdir(exist_ok=True)
     """Keeps the folder of a node with something of each kind, and what it says of that."""
+    folder.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as work:
         data = Path(work) / "data"
         expected: dict[str, Any] = {}

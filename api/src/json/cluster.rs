@@ -244,6 +244,8 @@ pub struct ClusterQuery {}
 pub struct DigestQuery {
     /// At this index, where it is still to be had; the server chooses if absent.
     pub at: Option<u64>,
+    /// Replicas read all rows, in place of stored sums. With `at` it changes no digest that was begun.
+    pub full: bool,
 }
 
 /// Digests of the replicas' states.

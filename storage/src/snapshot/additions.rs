@@ -12,6 +12,7 @@ use super::error::SnapshotError;
 use super::frames::{Frames, PIECE_ROWS, Rows};
 use super::piece::{NOWHERE, Piece, keep_newest, order};
 use super::record::{Added, Line, Record};
+use crate::state::RowSum;
 
 /// A piece takes so many rows in additions, and up to three times as many by its hash. Else all pieces of a table whose keys are
 /// hashes would be full for the same snapshot.
@@ -44,6 +45,7 @@ pub(super) struct Grown {
     new: Record,
     rows_left: Option<u64>,
     hash: [u8; 32],
+    sum: Option<RowSum>,
 }
 
 impl Piece {
@@ -120,8 +122,11 @@ impl Piece {
         let new = new.ok_or_else(|| file.failed(io::Error::other("an addition has no rows")))?;
         let old = std::iter::once(Self { additions: None, ..self.clone() }).chain(kept.iter().cloned()).collect();
         let hash = hash_with(self.whole_hash(), &new.hash, rows_left);
+        // What a revision replaces is not read, so its hash cannot be taken off.
+        let added = || rows.iter().map(|(key, value)| RowSum::of(key, value.unwrap_or_default())).sum();
+        let sum = self.sum.filter(|_| rows_left.is_none()).map(|sum| sum + added());
         let rows_left = rows_left.or(self.rows_left().map(|before| before.saturating_add(rows.len() as u64)));
-        Ok(Grown { old, new, rows_left, hash })
+        Ok(Grown { old, new, rows_left, hash, sum })
     }
 }
 
@@ -131,7 +136,7 @@ impl Grown {
         self,
         mut place: impl FnMut(&Piece) -> Result<Record, SnapshotError>,
     ) -> Result<Line, SnapshotError> {
-        let own = place(&self.old[0])?;
+        let own = Record { sum: self.sum, ..place(&self.old[0])? };
         let records = self.old[1..].iter().map(place).chain([Ok(self.new)]).collect::<Result<_, _>>()?;
         Ok((own, Added { hash: self.hash, records }.leaving(self.rows_left)))
     }

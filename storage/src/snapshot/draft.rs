@@ -64,7 +64,7 @@ impl Draft {
 
     /// Gives frames the hashes of their keys if its version allows, and where the snapshot before it shows a need.
     pub(super) fn with_hashes(self, before: &[Piece]) -> Self {
-        Self { hashed: (self.version >= format::VERSION).then(|| HashedTables::among(before)), ..self }
+        Self { hashed: (self.version >= format::VERSION_HASHES).then(|| HashedTables::among(before)), ..self }
     }
 
     /// Writes the rows with `from <= key`, and `key < to` if there is such an end.
@@ -78,7 +78,7 @@ impl Draft {
             if Bug::KeysNotInSnapshot.is_planted() && key.tag() == tag::KEPT {
                 return true;
             }
-            rows.push(key, value);
+            rows.push_summed(key, value);
             self.weight += weight_of(value);
             if rows.fills(2) {
                 outcome = self.write_piece(&mut full);
@@ -227,7 +227,7 @@ impl Draft {
 
     /// Writes the list of these pieces, and copies those whose files go.
     fn write_bundle(&mut self, members: &[Piece], kept: &Sources) -> Result<Option<Line>, SnapshotError> {
-        let mut list = List::default();
+        let mut list = List::new(self.version);
         for member in members {
             list.push(&self.place(member, kept)?).map_err(|error| self.frames.failed(error))?;
         }

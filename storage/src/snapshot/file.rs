@@ -232,7 +232,7 @@ fn whole(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Piece, 
         return Err(SnapshotError::damaged(&own.path, "checksum mismatch"));
     }
     let hash = alone.finalize().into();
-    Ok(Piece { first: Key::LOWEST, rows: trailer.index, body, hash, bundle: None, additions: None })
+    Ok(Piece { first: Key::LOWEST, rows: trailer.index, body, hash, sum: None, bundle: None, additions: None })
 }
 
 fn pieces(own: &Arc<Source>, header: &Header, trailer: Trailer) -> Result<Vec<Piece>, SnapshotError> {

@@ -6,9 +6,12 @@ use std::path::Path;
 
 use super::error::SnapshotError;
 use super::record::{Extra, Line, Record};
+use crate::state::RowSum;
 
+/// Indexes and lists have the sums of rows.
+pub(super) const VERSION: u32 = 7;
 /// Frames may have the hashes of their keys before them.
-pub(super) const VERSION: u32 = 6;
+pub(super) const VERSION_HASHES: u32 = 6;
 /// Additions may replace and remove rows.
 pub(super) const VERSION_REVISIONS: u32 = 5;
 /// Pieces may have additions.
@@ -136,6 +139,10 @@ pub(super) fn ending<L: Borrow<Line>, I: Iterator<Item = io::Result<L>>>(
             if version != VERSION_FLAT {
                 postcard::serialize_with_flavor(extra, &mut part).map_err(io::Error::other)?;
             }
+            if version >= VERSION {
+                let sum = record.sum.map(RowSum::to_bytes);
+                postcard::serialize_with_flavor(&sum, &mut part).map_err(io::Error::other)?;
+            }
             if part.len() >= INDEX_PART_BYTES {
                 hasher.update(&part);
                 (end, is_over) = (end + part.len() as u64, false);
@@ -164,10 +171,11 @@ pub(super) fn read_index(
 ) -> Result<impl Iterator<Item = Result<Line, IndexError>>, IndexError> {
     let (count, mut rest) = postcard::take_from_bytes::<usize>(index)?;
     Ok((0..count).map(move |_| {
-        let (record, extra): (Record, _);
+        let (record, extra, sum): (Record, _, Option<[u8; 8]>);
         (record, rest) = postcard::take_from_bytes(rest)?;
         (extra, rest) = if version == VERSION_FLAT { (Extra::Nothing, rest) } else { postcard::take_from_bytes(rest)? };
-        Ok((record, extra))
+        (sum, rest) = if version < VERSION { (None, rest) } else { postcard::take_from_bytes(rest)? };
+        Ok((Record { sum: sum.map(RowSum::from_bytes), ..record }, extra))
     }))
 }
 
@@ -193,6 +201,7 @@ mod tests {
                 rows: 2,
                 first: bravo_model::Key::new(b"key"),
                 hash: [3; 32],
+                sum: None,
             })
         };
         let path = Path::new("file");

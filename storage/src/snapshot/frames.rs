@@ -1,6 +1,7 @@
 //! The file of a snapshot under way, and the rows of its next frame.
 
 use std::io::{self, ErrorKind, Read, Write};
+use std::ops::Add;
 
 use bravo_model::Key;
 
@@ -11,6 +12,7 @@ use super::piece::{self, Piece};
 use super::record::Record;
 use super::room::Room;
 use super::temp::Temp;
+use crate::state::RowSum;
 
 /// The length of the value of a row that an addition removes.
 pub(super) const GONE: u32 = u32::MAX;
@@ -59,7 +61,8 @@ impl Encoder {
         }
         rows.bytes.clear();
         let (bytes, hash) = (frame.len() as u64, *blake3::hash(&frame).as_bytes());
-        Ok(Some((frame, Record { file: None, offset, bytes, rows: std::mem::take(&mut rows.count), first, hash })))
+        let (sum, rows) = (rows.sum.take(), std::mem::take(&mut rows.count));
+        Ok(Some((frame, Record { file: None, offset, bytes, rows, first, hash, sum })))
     }
 }
 
@@ -128,6 +131,8 @@ pub(super) struct Rows {
     pub(super) first: Option<Key>,
     count: u64,
     bytes: Vec<u8>,
+    /// There if they are summed.
+    sum: Option<RowSum>,
 }
 
 impl Rows {
@@ -140,6 +145,13 @@ impl Rows {
         self.first = self.first.or(later.first);
         self.count += later.count;
         self.bytes.extend(later.bytes);
+        self.sum = self.sum.into_iter().chain(later.sum).reduce(Add::add);
+    }
+
+    /// For rows that make a piece by themselves.
+    pub(super) fn push_summed(&mut self, key: &Key, value: &[u8]) {
+        self.push(key, value);
+        *self.sum.get_or_insert_default() += RowSum::of(key.as_slice(), value);
     }
 
     pub(super) fn push(&mut self, key: &Key, value: &[u8]) {

@@ -8,7 +8,7 @@
 //!            before some of these frames, the hashes of their keys
 //!   lists    of bundles, a frame each: the index lines of up to 128 neighbouring pieces
 //!   index    pieces and bundles in key order: in whose file, where, rows, first key, blake3; a bundle's members and files;
-//!            a piece's additions, and how many rows they leave if they revise it
+//!            a piece's additions, and how many rows they leave if they revise it; the sum of the rows' hashes, if it is known
 //!   trailer  magic, where the index begins u64, bytes before the trailer u64, blake3 of header, index and trailer
 //! ```
 //!
@@ -40,6 +40,7 @@ mod room;
 mod rows;
 mod saved;
 mod source;
+mod summands;
 mod temp;
 mod whole;
 mod writer;
@@ -52,4 +53,5 @@ pub use file::SnapshotFile;
 pub use name::SnapshotName;
 pub use receiver::SnapshotReceiver;
 pub use rows::SnapshotRows;
+pub use summands::Summands;
 pub use writer::{Base, SnapshotWriter, Unfinished};

@@ -14,7 +14,7 @@ use super::frames::GONE;
 use super::hashes;
 use super::record::{Added, Bundled, Extra, InFile, Line, Record};
 use super::source::{Extent, Source};
-use crate::state::{Filter, KeyHash, Page, Probed};
+use crate::state::{Filter, KeyHash, Page, Probed, RowSum};
 
 const BUFFER_BYTES: usize = 64 << 10;
 /// The lengths of a key and a value.
@@ -35,6 +35,9 @@ pub(super) struct Piece {
     pub(super) body: Extent,
     /// BLAKE3 of the frame, with what goes before it.
     pub(super) hash: [u8; 32],
+    /// Of the rows that count, with those of its additions or members. None for a piece that is revised or older than sums,
+    /// and for an addition.
+    pub(super) sum: Option<RowSum>,
     /// If there is one, the frame is the list of other pieces, which have the rows.
     pub(super) bundle: Option<Arc<Bundle>>,
     pub(super) additions: Option<Arc<Additions>>,
@@ -46,9 +49,9 @@ impl Piece {
         (record, extra): Line,
         mut open: impl FnMut(InFile) -> Result<Arc<Source>, SnapshotError>,
     ) -> Result<Self, SnapshotError> {
-        let mut frame = |Record { file, offset, bytes, rows, first, hash }| {
+        let mut frame = |Record { file, offset, bytes, rows, first, hash, sum }| {
             let body = open(file)?.extent(offset, bytes);
-            Ok::<_, SnapshotError>(Self { first, rows, body, hash, bundle: None, additions: None })
+            Ok::<_, SnapshotError>(Self { first, rows, body, hash, sum, bundle: None, additions: None })
         };
         let mut piece = frame(record)?;
         let rows_left = if let Extra::Revised(_, rows) = extra { Some(rows) } else { None };
@@ -72,8 +75,8 @@ impl Piece {
 
     /// How the file of another snapshot names its frame.
     pub(super) fn record(&self) -> Record {
-        let Self { first, rows, hash, ref body, .. } = *self;
-        Record { file: Some(body.source.name), offset: body.offset, bytes: body.bytes, rows, first, hash }
+        let Self { first, rows, hash, sum, ref body, .. } = *self;
+        Record { file: Some(body.source.name), offset: body.offset, bytes: body.bytes, rows, first, hash, sum }
     }
 
     /// How the index of another snapshot has it, with its frames where `place` says.

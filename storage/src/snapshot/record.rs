@@ -5,6 +5,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::name::SnapshotName;
+use crate::state::RowSum;
 
 /// The snapshot in whose file something lies; none for the file that says so.
 pub(super) type InFile = Option<SnapshotName>;
@@ -33,6 +34,9 @@ pub(super) struct Record {
     #[serde(serialize_with = "write_key", deserialize_with = "read_key")]
     pub(super) first: Key,
     pub(super) hash: [u8; 32],
+    /// As [`super::piece::Piece::sum`]. Indexes and lists that have sums put it behind the rest.
+    #[serde(skip)]
+    pub(super) sum: Option<RowSum>,
 }
 
 /// What an index says of a bundle beside its record.

@@ -26,7 +26,7 @@ impl SnapshotFile {
         let version = if has_bundles { self.version } else { format::VERSION_FLAT };
         let header = format::header(version, self.meta());
         let (pieces, start) = (self.pieces.clone(), header.len() as u64);
-        let stretches = move || Layout { at: start, encoder: None }.of(pieces.clone(), has_bundles);
+        let stretches = move || Layout { version, at: start, encoder: None }.of(pieces.clone(), has_bundles);
         let (mut rest, mut passed) = (stretches().peekable(), start);
         while let Some(Ok(stretch)) = rest.next_if(|next| next.as_ref().is_ok_and(|next| next.end <= offset)) {
             passed = stretch.end;
@@ -67,6 +67,7 @@ struct Stretch {
 
 /// Puts frames one behind the other.
 struct Layout {
+    version: u32,
     at: u64,
     /// For lists.
     encoder: Option<Encoder>,
@@ -93,7 +94,7 @@ impl Layout {
             Ok::<_, io::Error>(Record { file: None, offset, ..frame.record() })
         };
         let line = if piece.bundle.is_some() {
-            let mut members = List::default();
+            let mut members = List::new(self.version);
             for member in piece.unfolded().map_err(io::Error::other)? {
                 members.push(&place(&member)?)?;
             }

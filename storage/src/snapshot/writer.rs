@@ -33,14 +33,19 @@ pub struct Base {
 impl Base {
     /// That of a snapshot which leans on this one.
     fn next_version(&self) -> u32 {
-        let allowed = match self.rules {
-            rules::KEY_HASHES.. => format::VERSION,
-            rules::REVISIONS.. => format::VERSION_REVISIONS,
-            rules::ADDITIONS.. => format::VERSION_ADDITIONS,
-            rules::BUNDLES.. => format::VERSION_BUNDLES,
-            _ => format::VERSION_FLAT,
-        };
-        allowed.max(self.file.version)
+        version_under(self.rules).max(self.file.version)
+    }
+}
+
+/// The newest that all nodes of a group with these rules can open.
+fn version_under(rules: u32) -> u32 {
+    match rules {
+        rules::ROW_SUMS.. => format::VERSION,
+        rules::KEY_HASHES.. => format::VERSION_HASHES,
+        rules::REVISIONS.. => format::VERSION_REVISIONS,
+        rules::ADDITIONS.. => format::VERSION_ADDITIONS,
+        rules::BUNDLES.. => format::VERSION_BUNDLES,
+        _ => format::VERSION_FLAT,
     }
 }
 
@@ -93,7 +98,7 @@ impl SnapshotWriter {
             // Nothing was applied since, and a file cannot lean on the one whose name it takes.
             return Ok(Unfinished(Stage::Same(base.file.clone())));
         }
-        let version = base.map_or(format::VERSION_FLAT, Base::next_version);
+        let version = base.map_or_else(|| version_under(rules::of(frozen).number), Base::next_version);
         let draft = Draft::new(Frames::new(Temp::create(dir, group, name)?, room)?, version, meta)?;
         let draft = draft.with_hashes(base.map_or(&[], |base| &base.file.pieces));
         Ok(Unfinished(Stage::Draft(name, Box::new(Pass::run(draft, frozen, base)?))))

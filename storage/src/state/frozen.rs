@@ -12,6 +12,7 @@ use super::layer::Layer;
 use super::merge::Sources;
 use super::page_index::PageIndex;
 use super::reader::PageReader;
+use super::sum::RowSum;
 
 /// BLAKE3 hashes many KiB side by side, but only if it is given them together.
 const HASHED_AT_ONCE: usize = 32 << 10;
@@ -188,6 +189,16 @@ impl Frozen {
         })?;
         hasher.update(&rows);
         Ok(Digested { hash: hasher.finalize().into(), bytes: hasher.count(), next })
+    }
+
+    /// The sum of all rows, or none as soon as `is_needless`.
+    pub fn sum_unless(&self, is_needless: impl Fn() -> bool) -> Result<Option<RowSum>, EngineError> {
+        let mut sum = Some(RowSum::default());
+        self.for_each(&mut |key, value| {
+            sum = sum.filter(|_| !is_needless()).map(|sum| sum + RowSum::of(key.as_slice(), value));
+            sum.is_some()
+        })?;
+        Ok(sum)
     }
 
     /// An error once a spilled row could not be read, here or by the store.

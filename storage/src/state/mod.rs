@@ -41,6 +41,7 @@ mod saved;
 mod spill;
 mod spilled;
 mod store;
+mod sum;
 mod written;
 
 #[cfg(test)]
@@ -62,3 +63,4 @@ pub(crate) use revised::{Revised, Revision};
 pub use saved::{Probed, Saved, SavedPiece};
 pub use spilled::{Place, RowId, SpilledRow};
 pub use store::StateStore;
+pub use sum::RowSum;

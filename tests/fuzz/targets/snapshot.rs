@@ -85,7 +85,7 @@ struct Made {
 /// Puts any pieces into a file with sound checksums: see `storage/src/snapshot/mod.rs`.
 fn make(input: &mut Input<'_>) -> Made {
     let (version, meta) = (input.byte(), input.bytes());
-    let version = [0_u32, 1, 2, 3, 5, 6, 2, 4][usize::from(version % 8)];
+    let version = [0_u32, 1, 2, 3, 5, 6 + u32::from(version >> 7), 2, 4][usize::from(version % 8)];
     let mut header = [&b"BRAVOSNP"[..], &version.to_le_bytes(), &(meta.len() as u32).to_le_bytes(), meta].concat();
     let mut is_honest = !input.damage(&mut header) && version != 0;
     header.extend(crc32c::crc32c(&header).to_le_bytes());
@@ -121,8 +121,11 @@ fn make(input: &mut Input<'_>) -> Made {
             }
             count => {
                 let members: Vec<_> = places.drain(..count).collect();
-                let mut list: Vec<_> =
-                    members.iter().flat_map(|place| row(&place.4, &postcard::to_vec(place).unwrap())).collect();
+                let value = |place| {
+                    let sum = sum(place).filter(|_| version >= 7).into_iter().flatten();
+                    postcard::to_vec(place).unwrap().into_iter().chain(sum).collect::<Vec<_>>()
+                };
+                let mut list: Vec<_> = members.iter().flat_map(|place| row(&place.4, &value(place))).collect();
                 is_honest &= !input.damage(&mut list);
                 bundle(&members, &list, &mut bytes)
             }
@@ -131,6 +134,10 @@ fn make(input: &mut Input<'_>) -> Made {
     // The first version has no index, and its hash covers all of the file.
     let (mut end, at, hashed) = match version {
         1 => (Vec::new(), rows.len(), bytes.clone()),
+        7.. => {
+            let lines: Vec<_> = lines.iter().map(|line| (line, sum(&line.0))).collect();
+            (postcard::to_vec(&lines).unwrap(), bytes.len(), header)
+        }
         3.. => (postcard::to_vec(&lines).unwrap(), bytes.len(), header),
         _ => (postcard::to_vec(&places).unwrap(), bytes.len(), header),
     };
@@ -145,6 +152,11 @@ fn make(input: &mut Input<'_>) -> Made {
 
 fn row(key: &[u8], value: &[u8]) -> Vec<u8> {
     [&[key.len() as u8], key, &(value.len() as u32).to_le_bytes(), value].concat()
+}
+
+/// Any sum of rows, or none. Nothing here depends on its being right.
+fn sum(place: &Place) -> Option<[u8; 8]> {
+    place.5.first_chunk().copied().filter(|sum| sum[0] % 4 > 0)
 }
 
 /// What goes before a frame with these rows: see `storage/src/snapshot/hashes.rs`.

@@ -154,8 +154,13 @@ async fn story(cluster: &Arc<Cluster>, api: &Api, clients: &Clients, is_founding
 
 /// By the cluster's own means, as an operator would ask.
 async fn same_digests(cluster: &Cluster, api: &Api) {
+    same_answers(cluster, api, "cluster/digest").await;
+    same_answers(cluster, api, "cluster/digest?full=true").await;
+}
+
+async fn same_answers(cluster: &Cluster, api: &Api, path: &str) {
     loop {
-        let all = api.insist(Method::GET, "cluster/digest", &Value::Null, None).await.body;
+        let all = api.insist(Method::GET, path, &Value::Null, None).await.body;
         let groups = all["partitions"].as_array().into_iter().flatten().chain([&all["meta"]]);
         let replicas: Vec<&[Value]> =
             groups.map(|group| group["replicas"].as_array().map_or(&[][..], Vec::as_slice)).collect();

@@ -119,12 +119,19 @@ fn final_of(job: &Value) -> Final {
     }
 }
 
-/// Waits until all three replicas of every group have one digest.
+/// Waits until all three replicas of every group have one digest, by stored sums and by reading all rows.
 pub async fn settled_digests(procs: &Procs) -> anyhow::Result<()> {
+    settled(procs, "/api/v1/cluster/digest").await?;
+    settled(procs, "/api/v1/cluster/digest?full=true").await
+}
+
+async fn settled(procs: &Procs, path: &str) -> anyhow::Result<()> {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
-        let answer = procs.rest.get(procs.nodes[0].public, "/api/v1/cluster/digest").await;
-        let verdict = answer.and_then(|answer| compared(&answer.body));
+        let answer = procs.rest.get(procs.nodes[0].public, path).await;
+        // Earlier versions always read all rows, and refuse to be told so.
+        let is_earlier = |body: &Value| body["detail"].as_str().is_some_and(|why| why.contains("unknown field `full`"));
+        let verdict = answer.and_then(|answer| if is_earlier(&answer.body) { Ok(()) } else { compared(&answer.body) });
         match verdict {
             Ok(()) => return Ok(()),
             // A replica that differs at one index never comes right again.

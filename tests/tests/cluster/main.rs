@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use bravo_cluster::members::Member;
 use bravo_cluster::protocol::{AnyAnswer, Delivery, Join, ListWorkers, QueryLeader, Response, queries};
+use bravo_cluster::raft::long_view::Reading;
 use bravo_cluster::{CallError, Cluster, Repeat};
 use bravo_common::config::{self, Config};
 use bravo_common::ids::{GroupId, META_GROUP, partition_group};
@@ -171,19 +172,31 @@ async fn one_job_goes_through_raft_quic_log_dispatch_and_ack_on_three_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replicas_have_equal_digests_at_one_index() {
-    let embedded = Embedded::start(3).await.unwrap();
-    let cluster = embedded.cluster(0);
-    enqueue(&cluster, 0, (0..50).map(|_| job("digested", "1")).collect()).await;
-    let group = partition_group(0);
-    let index = cluster.mark(group, soon()).await.unwrap();
-    let mut digests = Vec::new();
-    for node in 0..3 {
-        let replica = embedded.cluster(node).group(group).unwrap().clone();
-        digests.push(replica.digest(index).await.expect("the marker was applied"));
+async fn replicas_have_equal_digests_at_one_index_by_sums_by_reading_all_and_in_memory() {
+    let mut embedded = Embedded::prepare(3).unwrap();
+    embedded.configs[..2].iter_mut().for_each(|config| config.storage.memory_bytes_max = 1 << 20);
+    embedded.start_all().await.unwrap();
+    let (cluster, group) = (embedded.cluster(0), partition_group(0));
+    nodes::until("the newest rules", || cluster.rules() == bravo_model::rules::NEWEST).await;
+    for batch in 0..10 {
+        let jobs = (0..20).map(|n| NewJob::new(name("digested"), name("default"), large(batch * 20 + n, 0)));
+        enqueue(&cluster, 0, jobs.collect()).await;
     }
-    assert_eq!(digests[0], digests[1]);
-    assert_eq!(digests[0], digests[2]);
+    let last = enqueue(&cluster, 0, vec![job("digested", "1")]).await[0];
+    for node in [0, 1].map(|node| embedded.cluster(node)) {
+        let here = node.group(group).unwrap();
+        nodes::until("all jobs", || bravo_model::view::job(&*here.replica.state.read(), last).is_some()).await;
+        here.raft.trigger().snapshot().await.unwrap();
+        let is_beyond_memory = || here.log_status().snapshot > 0 && here.replica.state.read().spilled_pages() > 0;
+        nodes::until("a snapshot, and rows on disk", is_beyond_memory).await;
+    }
+    enqueue(&cluster, 0, (0..50).map(|_| job("digested", "1")).collect()).await;
+    let index = cluster.mark(group, soon()).await.unwrap();
+    let digest = async |node: usize, reading| embedded.cluster(node).group(group).unwrap().digest(index, reading).await;
+    let (summed, read, in_memory) =
+        tokio::join!(digest(0, Reading::Changes), digest(1, Reading::All), digest(2, Reading::Changes));
+    assert!(summed.is_some(), "the marker was applied");
+    assert_eq!((summed, summed), (read, in_memory));
 }
 
 /// The payload of the `n`th job and, with another `kind`, its result.

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use bravo_client::{Client, NewJob, proto};
+use bravo_client::{Client, Error, NewJob, proto};
 use bravo_tests::process::fault::MemoryLimit;
 use bravo_tests::process::{Options, Procs, settled_digests, short_or_long};
 
@@ -51,7 +51,8 @@ async fn nodes_with_little_memory_take_a_large_backlog_start_again_with_it_and_w
     };
     let compare = async {
         while !is_full.get() {
-            assert_equal_replicas(&procs).await;
+            assert_equal_replicas(&procs, async |client| client.full_digest().await).await;
+            assert_equal_replicas(&procs, async |client| client.digest(None).await).await;
         }
     };
     tokio::join!(fill, compare);
@@ -121,10 +122,10 @@ fn client_of(procs: &Procs, deadline: Duration) -> Client {
 }
 
 /// Asks again while a replica lags.
-async fn assert_equal_replicas(procs: &Procs) {
+async fn assert_equal_replicas(procs: &Procs, ask: impl AsyncFn(&Client) -> Result<proto::DigestResponse, Error>) {
     let (client, began) = (client_of(procs, DIGEST_PATIENCE), Instant::now());
     loop {
-        let answer = client.digest(None).await;
+        let answer = ask(&client).await;
         let groups = || answer.iter().flat_map(|answer| answer.partitions.iter().chain(&answer.meta));
         let mut pairs = groups().flat_map(|group| group.replicas.windows(2));
         assert!(pairs.all(|pair| pair[0].digest == pair[1].digest), "{answer:?}");

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use bravo_client::Client;
+use bravo_client::{Client, proto};
 use bravo_tests::process::fault::{flip_bit, frames, last_written, log_segments};
 use bravo_tests::process::{Load, LoadOptions, Options, Procs, Recorder, Task, judge};
 
@@ -142,23 +142,56 @@ async fn a_node_whose_snapshot_is_damaged_or_gone_fetches_one_when_it_starts() {
     judge(&mut procs, &recorder, 15).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_that_meets_a_damaged_snapshot_fails_and_has_it_repaired() {
-    let never_checked = CONFIG.replace("scrub_interval_ms = 300", "scrub_interval_ms = 0");
-    let (procs, recorder) = start("backed-up", &never_checked).await;
+/// A cluster that never checks its files, a follower of its partition, and a client of that.
+async fn unchecked_backlog(queue: &str) -> (Procs, usize, Client) {
+    let (procs, recorder) = start(queue, &CONFIG.replace("scrub_interval_ms = 300", "scrub_interval_ms = 0")).await;
     fill(&procs, &recorder, "large", 110).await;
-    let victim = (procs.leader(0).await.unwrap() + 1) % procs.nodes.len();
-    let node = &procs.nodes[victim];
-    let client = Client::builder().server(format!("http://{}", node.public)).deadline(PATIENCE).build().unwrap();
-    let is_backed_up = async || client.backup(tokio::io::sink()).await.is_ok();
-    until("a backup, and no snapshot meanwhile", async || {
-        let before = files(&node.data.join("snapshot/1"));
-        let is_done = is_backed_up().await;
+    let follower = (procs.leader(0).await.unwrap() + 1) % procs.nodes.len();
+    let url = format!("http://{}", procs.nodes[follower].public);
+    (procs, follower, Client::builder().server(url).deadline(PATIENCE).build().unwrap())
+}
+
+/// Waits until something succeeds, and the node with this folder makes no snapshot of the partition meanwhile.
+async fn until_quiet(what: &str, data: &Path, is_done: impl AsyncFn() -> bool) {
+    until(&format!("{what}, and no snapshot meanwhile"), async || {
+        let before = files(&data.join("snapshot/1"));
+        let is_done = is_done().await;
         tokio::time::sleep(Duration::from_secs(1)).await;
         let are_whole = before.iter().all(|file| file.extension().is_some_and(|extension| extension == "snap"));
-        is_done && are_whole && before == files(&node.data.join("snapshot/1"))
+        is_done && are_whole && before == files(&data.join("snapshot/1"))
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_digest_does_not_read_a_backlog_but_a_full_one_does_and_has_its_damage_repaired() {
+    let (procs, victim, client) = unchecked_backlog("digested").await;
+    let node = &procs.nodes[victim];
+    let replicas = |answer: Result<proto::DigestResponse, _>| {
+        let replicas = answer.map(|mut answer| answer.partitions.remove(0).replicas).unwrap_or_default();
+        assert!(replicas.windows(2).all(|pair| pair[0].digest == pair[1].digest), "{replicas:?}");
+        replicas.len()
+    };
+    until_quiet("a digest", &node.data, async || replicas(client.digest(None).await) == 3).await;
+
+    // Far from the ends of any table, which a digest may have to read.
+    let size = |file: &PathBuf| file.metadata().unwrap().len();
+    let largest = files(&node.data.join("snapshot/1")).into_iter().max_by_key(size).unwrap();
+    flip_bit(&largest, size(&largest) / 2).unwrap();
+    until("a digest", async || replicas(client.digest(None).await) == 3).await;
+    assert!(!node.said().contains("damage was found"), "{}", node.said());
+
+    until("the damage is met", async || replicas(client.full_digest().await) == 2).await;
+    assert!(repaired(&procs, victim, 1).await.starts_with("partition 0: from node "));
+    until("a full digest", async || replicas(client.full_digest().await) == 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_that_meets_a_damaged_snapshot_fails_and_has_it_repaired() {
+    let (procs, victim, client) = unchecked_backlog("backed-up").await;
+    let node = &procs.nodes[victim];
+    let is_backed_up = async || client.backup(tokio::io::sink()).await.is_ok();
+    until_quiet("a backup", &node.data, is_backed_up).await;
 
     damage_snapshot(&node.data, 1);
     assert!(!is_backed_up().await);

@@ -36,6 +36,9 @@ enum Command {
         /// At this applied index; the server chooses unless given
         #[arg(long)]
         at: Option<u64>,
+        /// Have replicas read all rows, in place of stored sums
+        #[arg(long, conflicts_with = "at")]
+        full: bool,
     },
     /// Add a node: learner, then voter
     Add {
@@ -101,8 +104,8 @@ pub(crate) async fn run(args: Args, global: &Global) -> Result<(), Failure> {
     match args.command {
         Command::Status => show(format, &ClusterStateAnswer::from(client.cluster().await?), status)?,
         Command::Ping => client.ping().await?,
-        Command::Digest { at } => {
-            let answer = DigestAnswer::from(client.digest(at).await?);
+        Command::Digest { at, full } => {
+            let answer = DigestAnswer::from(if full { client.full_digest().await } else { client.digest(at).await }?);
             show(format, &answer, digests)?;
             let groups = answer.partitions.iter().chain(&answer.meta);
             if groups.clone().any(|group| group.replicas.windows(2).any(|pair| pair[0].digest != pair[1].digest)) {

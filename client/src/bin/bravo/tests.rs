@@ -108,6 +108,7 @@ fn every_command_of_the_contract_is_taken() {
         "artifact delete p a/b.txt",
         "cluster status",
         "cluster digest",
+        "cluster digest --full",
         "cluster add --id 4 --peer a:1 --public a:2",
         "cluster remove 4",
         "cluster transfer --partition 3 --to 1",

@@ -57,6 +57,10 @@ pub struct GetDigest {
     pub index: u64,
 }
 
+/// The same, but the replica reads all of its rows, unless it has begun that digest already.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetFullDigest(pub GetDigest);
+
 /// Asks whether a replica has begun that digest, so that it is worth waiting for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HasBegunDigest(pub GetDigest);

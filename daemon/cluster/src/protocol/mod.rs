@@ -158,6 +158,7 @@ calls! {
     HasColdChunks => Held(Vec<bool>),
     HasBegunDigest => Waiting(bool),
     GetReceived => Index(u64),
+    GetFullDigest => Digest([u8; 32]),
 }
 
 /// Any reply, or why there is none, as it travels.

@@ -61,7 +61,8 @@ pub(crate) fn of_request(request: &Request) -> u32 {
         | Request::OfferLeadership(_)
         | Request::HasColdChunks(_)
         | Request::HasBegunDigest(_)
-        | Request::GetReceived(_) => 16,
+        | Request::GetReceived(_)
+        | Request::GetFullDigest(_) => 16,
         Request::QueryLeader(call) if is_new(&call.query) => 16,
         Request::QueryReplica(call) if is_new(&call.query) => 16,
         Request::Relay(relay) => of_request(&relay.request),

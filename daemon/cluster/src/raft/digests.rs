@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::group::Group;
-use super::long_view::LongView;
+use super::long_view::{LongView, Reading};
 
 /// Markers whose state is kept.
 const MARKERS_KEPT: usize = 4;
@@ -50,25 +50,25 @@ impl Kept {
     }
 
     /// Begins the digest at a marker, unless another caller has.
-    fn begin(&mut self, index: u64, turn: OwnedSemaphorePermit) -> Option<Digest> {
+    fn begin(&mut self, index: u64, reading: Reading, turn: OwnedSemaphorePermit) -> Option<Digest> {
         if let Some(marker) = self.marker(index) {
             let (_, view, _) = self.markers.remove(marker);
             if self.begun.len() == DIGESTS_KEPT {
                 self.begun.pop_front();
             }
-            self.begun.push_back((index, read(view, turn)));
+            self.begun.push_back((index, read(view, reading, turn)));
         }
         self.begun(index)
     }
 }
 
 /// Goes on when its callers leave, but not when the runtime ends, which would wait for the thread.
-fn read(view: LongView, turn: OwnedSemaphorePermit) -> Digest {
+fn read(view: LongView, reading: Reading, turn: OwnedSemaphorePermit) -> Digest {
     let (done, digest) = oneshot::channel();
     tokio::task::spawn_blocking(move || {
-        let made = view.read(|rows| rows.digest_unless(|| done.is_closed()));
+        let made = view.digest_unless(reading, || done.is_closed());
         drop(turn);
-        let _ = done.send(made.ok().flatten());
+        let _ = done.send(made);
     });
     tokio::spawn(digest).map(|made| made.ok()?.ok()?).boxed().shared()
 }
@@ -95,11 +95,11 @@ impl Digests {
         self.kept.lock().markers.retain(|(.., until)| Instant::now() < *until);
     }
 
-    async fn at(&self, index: u64) -> Option<[u8; 32]> {
+    async fn at(&self, index: u64, reading: Reading) -> Option<[u8; 32]> {
         let is_to_begin = self.kept.lock().marker(index).is_some();
         let digest = if is_to_begin {
             let turn = self.readers.clone().acquire_owned().await.ok()?;
-            self.kept.lock().begin(index, turn)?
+            self.kept.lock().begin(index, reading, turn)?
         } else {
             self.kept.lock().begun(index)?
         };
@@ -109,10 +109,10 @@ impl Digests {
 
 impl Group {
     /// The digest of this replica's state at a marker, once it is applied here. None if that is too long ago, or if other digests
-    /// keep it waiting for too long.
-    pub async fn digest(&self, index: u64) -> Option<[u8; 32]> {
+    /// keep it waiting for too long. Who asks first says how much is read.
+    pub async fn digest(&self, index: u64, reading: Reading) -> Option<[u8; 32]> {
         tokio::time::timeout(MARKERS_KEPT_FOR, self.replica.wait_applied(index)).await.ok()?;
-        self.replica.digests.at(index).await
+        self.replica.digests.at(index, reading).await
     }
 
     /// Whether that digest is being made, or was.

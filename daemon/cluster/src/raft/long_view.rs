@@ -2,14 +2,23 @@
 
 use std::sync::{Arc, Weak};
 
-use bravo_model::Read;
+use bravo_model::{Read, rules};
 use bravo_storage::damaged::Mark;
 use bravo_storage::snapshot::Base;
-use bravo_storage::state::Frozen;
+use bravo_storage::state::{Frozen, RowSum};
 
 use super::group::Group;
 use super::machine::Newest;
 use super::replica::Replica;
+
+/// What a digest reads of a state beyond memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reading {
+    /// The rows for which its snapshot has no sum.
+    Changes,
+    /// Every row.
+    All,
+}
 
 /// The state of one moment.
 pub struct LongView {
@@ -51,13 +60,30 @@ impl LongView {
                 tracing::warn!(group, %error, "what changes during this backup or digest stays in memory")
             }
         }
-        read(&rows).inspect_err(|_| {
-            if let Some(why) = base.file.verify().err().and_then(|error| error.damage())
-                && let Some(replica) = replica.upgrade()
-            {
-                replica.set_aside(Mark::Unreadable, &why);
-            }
-        })
+        read(&rows).inspect_err(|_| set_aside_if_damaged(&replica, &base))
+    }
+
+    /// The same on all replicas, however much each reads. None if that fails, or as soon as `is_needless`. Blocks.
+    pub(super) fn digest_unless(self, reading: Reading, is_needless: impl Fn() -> bool) -> Option<[u8; 32]> {
+        if rules::of(&self.rows).number < rules::ROW_SUMS {
+            return self.read(|rows| rows.digest_unless(is_needless)).ok()?;
+        }
+        let base = self.base.as_ref().filter(|_| reading == Reading::Changes);
+        // Reading all rows meets the same error again, and deals with it.
+        let Some((base, summands)) = base.and_then(|base| Some((base, base.summands(&self.rows).ok()?))) else {
+            return self.read(|rows| rows.sum_unless(is_needless)).ok()?.map(RowSum::digest);
+        };
+        drop(self.rows);
+        let sum = summands.sum_unless(is_needless).inspect_err(|_| set_aside_if_damaged(&self.replica, base));
+        sum.ok()?.map(RowSum::digest)
+    }
+}
+
+fn set_aside_if_damaged(replica: &Weak<Replica>, base: &Base) {
+    if let Some(why) = base.file.verify().err().and_then(|error| error.damage())
+        && let Some(replica) = replica.upgrade()
+    {
+        replica.set_aside(Mark::Unreadable, &why);
     }
 }
 

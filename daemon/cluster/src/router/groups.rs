@@ -11,11 +11,12 @@ use super::Cluster;
 use super::calls::CallError;
 use super::leaders::no_group;
 use crate::protocol::{
-    AddMember, GetDigest, GetReceived, GetStatus, HasBegunDigest, NodeStatus, OfferLeadership, Propose, PutMarker,
-    QueryLeader, QueryReplica, RemoveMember, TransferLeadership,
+    AddMember, GetDigest, GetFullDigest, GetReceived, GetStatus, HasBegunDigest, NodeStatus, OfferLeadership, Propose,
+    PutMarker, QueryLeader, QueryReplica, RemoveMember, TransferLeadership,
 };
 use crate::query;
 use crate::raft::group::Group;
+use crate::raft::long_view::Reading;
 use crate::transport::TransportError;
 
 /// A group whose leadership somebody moved on purpose is not handed on for so long.
@@ -45,10 +46,8 @@ impl Cluster {
         self.answer(self, async |cluster: Arc<Self>, _, PutMarker { group }| {
             Ok(cluster.known_group(group)?.mark().await?)
         });
-        self.answer(self, async |cluster: Arc<Self>, _, GetDigest { group, index }| {
-            let digest = cluster.known_group(group)?.digest(index).await;
-            digest.ok_or_else(|| CallError::Unknown(format!("no marker at index {index}")))
-        });
+        self.answer(self, async |cluster: Arc<Self>, _, call: GetDigest| cluster.digest(call, Reading::Changes).await);
+        self.answer(self, async |cluster: Arc<Self>, _, GetFullDigest(call)| cluster.digest(call, Reading::All).await);
         self.answer(self, async |cluster: Arc<Self>, _, HasBegunDigest(GetDigest { group, index })| {
             Ok(cluster.known_group(group)?.has_begun_digest(index))
         });
@@ -80,6 +79,11 @@ impl Cluster {
     pub fn led_group(&self, group: GroupId) -> Result<&Group, CallError> {
         let here = self.known_group(group)?;
         here.replica.foreign_leader().map_or(Ok(here), |leader| Err(CallError::NotLeader(leader)))
+    }
+
+    async fn digest(&self, GetDigest { group, index }: GetDigest, reading: Reading) -> Result<[u8; 32], CallError> {
+        let digest = self.known_group(group)?.digest(index, reading).await;
+        digest.ok_or_else(|| CallError::Unknown(format!("no marker at index {index}")))
     }
 
     async fn move_leadership(&self, TransferLeadership { group, to }: TransferLeadership) -> Result<(), CallError> {

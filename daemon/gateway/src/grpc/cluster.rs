@@ -24,7 +24,7 @@ implement!(
             request: Request<proto::DigestRequest>,
         ) -> Result<Response<proto::DigestResponse>, Status> {
             let call = call_of(&request)?;
-            unary(&call, digest::compare(&self.app, &call, request.into_inner().at)).await
+            unary(&call, digest::compare(&self.app, &call, request.into_inner())).await
         }
 
         async fn get_placement(

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::response::IntoResponse;
-use bravo_api::Timestamp;
 use bravo_api::json::{
     self, AddMemberBody, ClusterQuery, ClusterStateAnswer, DigestAnswer, DigestQuery, Group, NodeAnswer, PageQuery,
     TransferAnswer, TransferBody, UpgradeAnswer, WorkerAnswer, WorkersAnswer,
 };
+use bravo_api::{Timestamp, proto};
 use bravo_common::ids::META_GROUP;
 use bravo_model::{Code, Refusal};
 use http::StatusCode;
@@ -44,7 +44,8 @@ pub(super) async fn overview(State(app): State<Arc<App>>, _: Asked<ClusterQuery>
     responses((status = 200, description = "Equal digests: equal states.", body = DigestAnswer)),
 )]
 pub(super) async fn digests(State(app): State<Arc<App>>, call: Call, Asked(query): Asked<DigestQuery>) -> Answered {
-    problem::ok(&DigestAnswer::from(digest::compare(&app, &call, query.at).await?))
+    let asked = proto::DigestRequest { at: query.at, full: query.full };
+    problem::ok(&DigestAnswer::from(digest::compare(&app, &call, asked).await?))
 }
 
 /// Move a group's leadership to a node.

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bravo_api::proto;
-use bravo_cluster::protocol::{GetDigest, HasBegunDigest};
-use bravo_common::ids::{GroupId, META_GROUP};
+use bravo_cluster::CallError;
+use bravo_cluster::protocol::{GetDigest, GetFullDigest, HasBegunDigest};
+use bravo_cluster::transport::TransportError;
+use bravo_common::ids::{GroupId, META_GROUP, NodeId};
 use bravo_model::{Code, Refusal};
 use futures_util::future::try_join_all;
 use tokio::time::{sleep, sleep_until, timeout};
@@ -32,10 +34,14 @@ enum Outcome {
 
 /// Asks all replicas that can be reached; at `at`, where that is still to be had, else at a marker
 /// that is put into each group's log now.
-pub(crate) async fn compare(app: &Arc<App>, call: &Call, at: Option<u64>) -> Result<proto::DigestResponse, Refusal> {
+pub(crate) async fn compare(
+    app: &Arc<App>,
+    call: &Call,
+    asked: proto::DigestRequest,
+) -> Result<proto::DigestResponse, Refusal> {
     let groups = 0..=GroupId::from(app.cluster.partitions());
-    let digests = try_join_all(groups.map(|group| one(app, call, group, at))).await?;
-    if let Some(index) = at
+    let digests = try_join_all(groups.map(|group| one(app, call, group, asked))).await?;
+    if let Some(index) = asked.at
         && digests.iter().all(|digest| digest.replicas.is_empty())
     {
         let detail = format!("at: no replica has a digest of index {index}; it is one that an answer named lately");
@@ -46,15 +52,20 @@ pub(crate) async fn compare(app: &Arc<App>, call: &Call, at: Option<u64>) -> Res
     Ok(proto::DigestResponse { partitions: digests.collect(), meta })
 }
 
-async fn one(app: &Arc<App>, call: &Call, group: GroupId, at: Option<u64>) -> Result<proto::PartitionDigest, Refusal> {
-    let index = match at {
+async fn one(
+    app: &Arc<App>,
+    call: &Call,
+    group: GroupId,
+    asked: proto::DigestRequest,
+) -> Result<proto::PartitionDigest, Refusal> {
+    let index = match asked.at {
         Some(index) => index,
         None => app.cluster.mark(group, call.deadline).await?,
     };
     let end = call.deadline.checked_sub(MARGIN).unwrap_or(call.deadline);
     let partition = if group == META_GROUP { 0 } else { group - 1 };
     let asks = app.cluster.members().into_keys().map(|node| async move {
-        let digest = async { app.cluster.call(node, GetDigest { group, index }).await.ok() };
+        let digest = ask(app, node, GetDigest { group, index }, asked.full);
         let is_reading = || async move {
             app.cluster.call(node, HasBegunDigest(GetDigest { group, index })).await.unwrap_or(false)
         };
@@ -74,6 +85,17 @@ async fn one(app: &Arc<App>, call: &Call, group: GroupId, at: Option<u64>) -> Re
     });
     let replicas = try_join_all(asks).await?.into_iter().flatten().collect();
     Ok(proto::PartitionDigest { partition, index, replicas })
+}
+
+async fn ask(app: &App, node: NodeId, digest: GetDigest, is_full: bool) -> Option<[u8; 32]> {
+    if is_full {
+        match app.cluster.call(node, GetFullDigest(digest.clone())).await {
+            // Earlier versions always read all rows.
+            Err(CallError::Transport(TransportError::Unsupported(_))) => {}
+            answer => return answer.ok(),
+        }
+    }
+    app.cluster.call(node, digest).await.ok()
 }
 
 /// Waits until `end` for a replica that reads, and with `patience` for any other.

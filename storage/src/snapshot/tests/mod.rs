@@ -9,3 +9,4 @@ mod node;
 mod pages;
 mod random;
 mod revisions;
+mod sums;

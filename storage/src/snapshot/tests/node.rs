@@ -132,6 +132,12 @@ impl Node {
         self.finish(begun)
     }
 
+    /// Whether the sums in its snapshot, if it has one, lead to that of the rows of this view.
+    pub(super) fn sums_up(&self, view: &Frozen) -> bool {
+        let stored = |base: &Base| base.summands(view).unwrap().sum_unless(|| false).unwrap();
+        self.base.as_ref().is_none_or(|base| stored(base) == view.sum_unless(|| false).unwrap())
+    }
+
     /// Takes another node's snapshot in place of all that it has.
     pub(super) fn receive(&mut self, file: &SnapshotFile) {
         self.index = received(self.dir.path(), file).publish().unwrap().name().index;

@@ -74,6 +74,7 @@ fn a_store_whose_rows_are_in_memory_engine_and_snapshots_answers_like_a_plain_ma
                     if let Some(base) = node.base.as_ref().filter(|_| step % 8 == 0) {
                         detached.push((base.detach(&view).unwrap(), view.digest().unwrap()));
                     }
+                    assert!(step % 4 != 1 || node.sums_up(&view), "seed {seed}");
                     let begun = node.begin(view);
                     for _ in 0..rng.random_range(0..3) {
                         change_or_read(&mut node, &mut plain, &mut rng);

@@ -96,6 +96,7 @@ fn a_store_that_is_written_everywhere_and_its_snapshots_answer_like_a_plain_map(
             drop(other);
             both.go_on();
             let detached = both.node.base.as_ref().filter(|_| round % 5 == 0).map(|base| base.detach(&view).unwrap());
+            assert!(round % 2 == 0 || both.node.sums_up(&view), "seed {seed}, round {round}");
             let begun = both.node.begin(view);
             both.go_on();
             // Now and then the disk is full at the end.
