@@ -8,28 +8,50 @@ mod targets;
 use std::fs::File;
 use std::io::Read;
 use std::panic::catch_unwind;
+use std::path::PathBuf;
 
 use bravo_cluster::protocol::{GetStatus, Relay, Request};
 use bravo_cluster::transport::carried;
 use bravo_services::backup::check_bytes;
 use flate2::read::GzDecoder;
 
+/// The inputs of a target, with their names.
+fn corpus(name: &str) -> Vec<(PathBuf, Vec<u8>)> {
+    let file = File::open(format!("{}/fuzz/corpus/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let mut inputs = Vec::new();
+    for entry in tar::Archive::new(GzDecoder::new(file)).entries().unwrap() {
+        let (mut entry, mut input) = (entry.unwrap(), Vec::new());
+        entry.read_to_end(&mut input).unwrap();
+        inputs.push((entry.path().unwrap().into_owned(), input));
+    }
+    inputs
+}
+
 #[test]
 fn each_decoder_keeps_its_promises_for_its_corpus() {
     for (name, target) in targets::ALL {
-        let corpus = File::open(format!("{}/fuzz/corpus/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let (mut accepted, mut refused) = (0, 0);
-        for entry in tar::Archive::new(GzDecoder::new(corpus)).entries().unwrap() {
-            let (mut entry, mut input) = (entry.unwrap(), Vec::new());
-            entry.read_to_end(&mut input).unwrap();
+        for (path, input) in corpus(name) {
             match catch_unwind(|| targets::run(target, &input)) {
                 Ok(true) => accepted += 1,
                 Ok(false) => refused += 1,
-                Err(_) => panic!("{name} fails at the input {:?} of its corpus", entry.path().unwrap()),
+                Err(_) => panic!("{name} fails at the input {path:?} of its corpus"),
             }
         }
         // After a change of a format, a target could pass by getting nowhere.
         assert!(accepted > 0 && refused > 0, "{name}: {accepted} inputs are accepted, {refused} refused");
+    }
+}
+
+/// The target writes snapshots with code of its own, so this holds their bytes. The corpus has few of the later versions.
+#[test]
+fn snapshots_of_each_later_version_open_as_they_were_written() {
+    let (_, target) = targets::ALL.into_iter().find(|(name, _)| *name == "snapshot").unwrap();
+    let inputs = corpus("snapshot");
+    for (version, first) in [(3, 3), (4, 7), (5, 4), (6, 5), (7, 0x85)] {
+        let rests = inputs.iter().filter_map(|(_, input)| input.get(1..));
+        let accepted = rests.filter(|rest| targets::run(target, &[&[first], *rest].concat())).count();
+        assert!(accepted > 5, "{accepted} of version {version} are accepted");
     }
 }
 
