@@ -23,7 +23,6 @@ READS = (
     f"queues/{QUEUE}",
     "queues",
     "cluster",
-    "cluster/digest",
     "workers",
     "approvals",
     "questions",

@@ -110,6 +110,15 @@ def restart(cluster: Cluster, queues: list[str]) -> str:
     return f"ready {seconds:.1f} s after a kill, with {cluster.memory_mib()} MiB: {counts(cluster, queues)}"
 
 
+def digests(cluster: Cluster) -> str:
+    def seconds(*options: str) -> float:
+        began = time.monotonic()
+        cluster.bravo("cluster", "digest", "--timeout-ms", 600_000, *options)
+        return time.monotonic() - began
+
+    return f"a digest takes {seconds():.2f} s, a full one {seconds('--full'):.1f} s"
+
+
 def listing(cluster: Cluster, project: str, order: str) -> str:
     """What it takes to get all jobs of a project."""
     began, calls, jobs, cursor = time.monotonic(), 0, 0, ""
@@ -128,6 +137,7 @@ def measure(cluster: Cluster, queues: list[str], name: str, jobs: int, seconds: 
             add(cluster, next(turns), KINDS[name], range(first, min(first + BATCH, end)))
         cost = f"{(cluster.cpu_seconds() - before) / part * 1e5:.2f} CPU-s per 100,000"
         print(f"{name}, {end} jobs: {cost}, memory {cluster.memory_mib()} MiB", flush=True)
+    print(f"{name}: {digests(cluster)}", flush=True)
     print(f"{name}: {restart(cluster, queues)}", flush=True)
     for project, order in (("p7", "oldest"), ("p8", "newest"), ("p9", "oldest")):
         print(f"{name}: {listing(cluster, project, order)}", flush=True)
@@ -139,6 +149,7 @@ def measure(cluster: Cluster, queues: list[str], name: str, jobs: int, seconds: 
         if kills:
             print(f"{name}: {restart(cluster, queues)}", flush=True)
     if worked and not kills:
+        print(f"{name}: {digests(cluster)}", flush=True)
         print(f"{name}: {restart(cluster, queues)}", flush=True)
 
 
