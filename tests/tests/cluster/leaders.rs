@@ -42,6 +42,27 @@ async fn no_leadership_is_handed_to_a_node_that_is_reached_only_through_another(
     assert!(!here.takes_leadership(cut_off.node).await);
 }
 
+/// A founder that comes late may have all of a partition before it has heard of meta. Nobody would vote for it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_leadership_is_handed_to_a_node_that_does_not_know_the_number_of_its_cluster() {
+    let mut embedded = prepare_patient(3);
+    let links = UdpLinks::between(&mut embedded.configs).await.unwrap();
+    embedded.start_node(0).await.unwrap();
+    embedded.start_node(1).await.unwrap();
+    let founders = [0, 1].map(|index| embedded.cluster(index));
+    nodes::until("both know the number", || founders.iter().all(|node| node.has_number())).await;
+    let leads_meta = usize::from(founders[1].leads(META_GROUP));
+    links.cut(leads_meta, 2);
+    embedded.start_node(2).await.unwrap();
+    let (here, late, until) = (&founders[1 - leads_meta], embedded.cluster(2), soon());
+    while here.call(late.node, GetStatus).await.is_err() {
+        assert!(Instant::now() < until, "the late node does not answer");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    // It has heard of meta only if a stall gave that another leader.
+    assert!(!here.takes_leadership(late.node).await || late.has_number());
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_to_a_node_that_is_down_is_refused_before_the_leader_gives_up_its_group() {
     let mut embedded = patient().await;

@@ -74,7 +74,7 @@ pub struct TransferLeadership {
     pub to: NodeId,
 }
 
-/// Asks a node whether it takes leaderships; one that is about to stop refuses.
+/// Asks a node whether it takes leaderships; one that is about to stop refuses, and one that does not know its cluster yet.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OfferLeadership;
 

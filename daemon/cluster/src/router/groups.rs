@@ -55,10 +55,7 @@ impl Cluster {
             Ok(cluster.known_group(call.group)?.replica.incoming.received(call))
         });
         self.answer(self, async |cluster: Arc<Self>, _, call: TransferLeadership| cluster.move_leadership(call).await);
-        self.answer(self, async |cluster: Arc<Self>, _, OfferLeadership| {
-            let stops = || Refusal::new(Code::Conflict, "the node is about to stop").into();
-            if cluster.is_leaving.load(Ordering::Relaxed) { Err(stops()) } else { Ok(()) }
-        });
+        self.answer(self, async |cluster: Arc<Self>, _, OfferLeadership| Ok(cluster.consider_leadership()?));
         self.answer(self, async |cluster: Arc<Self>, _, AddMember { group, node, member }| {
             Ok(cluster.known_group(group)?.add_member(node, member).await?)
         });
@@ -96,7 +93,8 @@ impl Cluster {
         while !self.takes_leadership(to).await {
             self.led_group(group)?;
             if Instant::now() >= give_up {
-                let detail = format!("node {to} cannot take over: it is down, stopping, or cut off from the leader");
+                let detail =
+                    format!("node {to} cannot take over: it is down, starting, stopping, or cut off from the leader");
                 return Err(Refusal::retry_after(Code::NoLeader, detail, 1_000).into());
             }
             tokio::time::sleep(OFFER_PAUSE).await;
@@ -107,6 +105,18 @@ impl Cluster {
     /// This node is about to stop, so the others are to hand it no leadership any more.
     pub fn decline_leadership(&self) {
         self.is_leaving.store(true, Ordering::Relaxed);
+    }
+
+    /// Why this node takes no leaderships, if it takes none.
+    fn consider_leadership(&self) -> Result<(), Refusal> {
+        if self.is_leaving.load(Ordering::Relaxed) {
+            return Err(Refusal::new(Code::Conflict, "the node is about to stop"));
+        }
+        // Those who know the number would not hear its call for votes, and the group would have no leader until an election.
+        if !self.has_number() {
+            return Err(Refusal::new(Code::Conflict, "the node has not yet noted which cluster it belongs to"));
+        }
+        Ok(())
     }
 
     /// Whether another node takes leaderships. It is asked first, since a handover cannot be refused or taken back.
