@@ -30,7 +30,7 @@ pub mod time;
 #[cfg(feature = "templates")]
 pub mod workflow;
 
-/// Generated from `proto/bravo/v1/*.proto`.
+/// Generated from `proto/bravo/v1/*.proto`. Messages may gain fields, so make them with `..Default::default()`.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::unwrap_used)]
 pub mod proto {
     tonic::include_proto!("bravo.v1");

@@ -7,7 +7,7 @@ use tonic::body::Body;
 
 use crate::client::Repeat;
 use crate::rest::{Tries, json};
-use crate::{Client, Error};
+use crate::{Client, Code, Error};
 
 impl Client {
     /// The cluster as the node that answers knows it.
@@ -23,16 +23,18 @@ impl Client {
 
     /// Digests of the replicas' states, each group's at one applied index.
     pub async fn digest(&self, at: Option<u64>) -> Result<proto::DigestResponse, Error> {
-        self.ask_digest(proto::DigestRequest { at, full: false }).await
+        let request = proto::DigestRequest { at };
+        self.call(request, Repeat::Always, |link, request| async move { link.cluster().digest(request).await }).await
     }
 
     /// The same, but replicas read all of their rows. That takes long with a large backlog.
     pub async fn full_digest(&self) -> Result<proto::DigestResponse, Error> {
-        self.ask_digest(proto::DigestRequest { at: None, full: true }).await
-    }
-
-    async fn ask_digest(&self, request: proto::DigestRequest) -> Result<proto::DigestResponse, Error> {
-        self.call(request, Repeat::Always, |link, request| async move { link.cluster().digest(request).await }).await
+        let send = |link: crate::net::Link, request| async move { link.cluster().full_digest(request).await };
+        match self.call(proto::FullDigestRequest {}, Repeat::Always, send).await {
+            // While a cluster has a node of an earlier version, each digest reads all rows.
+            Err(error) if error.code() == Some(Code::MethodNotAllowed) => self.digest(None).await,
+            answer => answer,
+        }
     }
 
     /// The agents that the nodes heard of in the last minute.

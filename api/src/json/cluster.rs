@@ -244,7 +244,17 @@ pub struct ClusterQuery {}
 pub struct DigestQuery {
     /// At this index, where it is still to be had; the server chooses if absent.
     pub at: Option<u64>,
-    /// Replicas read all rows, in place of stored sums. With `at` it changes no digest that was begun.
+}
+
+/// The same with what came to it later: programs may have made the first one themselves.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields, default)]
+#[into_params(parameter_in = Query)]
+#[non_exhaustive]
+pub struct DigestOptions {
+    /// At this index, where it is still to be had; the server chooses if absent.
+    pub at: Option<u64>,
+    /// Replicas read all rows, in place of stored sums. Not together with `at`.
     pub full: bool,
 }
 

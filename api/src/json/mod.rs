@@ -44,8 +44,9 @@ pub use backup::{BackupQuery, MissingArtifact, MissingArtifacts, RestoreAnswer, 
 pub use caller::CallerAnswer;
 pub use children::{ChildAnswer, ChildBody, ChildWorkflowBody, ChildrenAnswer, ChildrenBody};
 pub use cluster::{
-    AddMemberBody, ClusterAnswer, ClusterQuery, ClusterStateAnswer, DigestAnswer, DigestQuery, Group, GroupDigest,
-    Member, NodeAnswer, NodeVersion, PartitionAnswer, ReplicaDigest, TransferAnswer, TransferBody, UpgradeAnswer,
+    AddMemberBody, ClusterAnswer, ClusterQuery, ClusterStateAnswer, DigestAnswer, DigestOptions, DigestQuery, Group,
+    GroupDigest, Member, NodeAnswer, NodeVersion, PartitionAnswer, ReplicaDigest, TransferAnswer, TransferBody,
+    UpgradeAnswer,
 };
 pub use decisions::{DecisionAnswer, DecisionListAnswer, PastForecastAnswer, PastForecastListAnswer};
 pub use enqueue::{EnqueueAnswer, EnqueueBody, EnqueuedAnswer, EtaAnswer};

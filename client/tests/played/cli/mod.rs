@@ -57,7 +57,10 @@ async fn digests_succeed_only_if_each_group_has_some_and_they_are_equal() {
         let replica = |(node, digest): (u64, char)| proto::ReplicaDigest { node, digest: digest.into() };
         proto::PartitionDigest { replicas: (1..).zip(digests.chars()).map(replica).collect(), ..Default::default() }
     };
-    for (second, more, code) in [("bb", None, 0), ("bc", None, 1), ("", None, 3), ("", Some("--at=7"), 0)] {
+    // As earlier versions, this node has no call for a full digest.
+    let full = [("bb", Some("--full"), 0), ("bc", Some("--full"), 1)];
+    let plain = [("bb", None, 0), ("bc", None, 1), ("", None, 3), ("", Some("--at=7"), 0)];
+    for (second, more, code) in plain.into_iter().chain(full) {
         *node.shared.digests.lock() = vec![group("aaa"), group(second)];
         let arguments: Vec<_> = ["cluster", "digest"].into_iter().chain(more).collect();
         assert_eq!(finish(bravo(&node.url, &arguments)).await.0, code, "{second:?} {more:?}");

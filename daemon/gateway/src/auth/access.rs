@@ -212,6 +212,7 @@ table! {
     "worker.list" READ all, [GET WORKERS], -;
     "cluster.read" READ all, [GET CLUSTER], "/bravo.v1.Cluster/Get";
     "cluster.digest" READ all, [GET CLUSTER_DIGEST], "/bravo.v1.Cluster/Digest";
+    "cluster.full_digest" READ all, [-], "/bravo.v1.Cluster/FullDigest";
     "cluster.add_member" ADMIN all, [POST CLUSTER_MEMBERS], "/bravo.v1.Cluster/AddMember";
     "cluster.remove_member" ADMIN all, [DELETE CLUSTER_MEMBER], "/bravo.v1.Cluster/RemoveMember";
     "cluster.transfer" ADMIN all, [POST CLUSTER_TRANSFER], "/bravo.v1.Cluster/Transfer";

@@ -24,7 +24,15 @@ implement!(
             request: Request<proto::DigestRequest>,
         ) -> Result<Response<proto::DigestResponse>, Status> {
             let call = call_of(&request)?;
-            unary(&call, digest::compare(&self.app, &call, request.into_inner())).await
+            unary(&call, digest::compare(&self.app, &call, request.into_inner().at.into())).await
+        }
+
+        async fn full_digest(
+            &self,
+            request: Request<proto::FullDigestRequest>,
+        ) -> Result<Response<proto::DigestResponse>, Status> {
+            let call = call_of(&request)?;
+            unary(&call, digest::compare(&self.app, &call, digest::Which::Full)).await
         }
 
         async fn get_placement(

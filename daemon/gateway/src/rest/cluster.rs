@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::response::IntoResponse;
+use bravo_api::Timestamp;
 use bravo_api::json::{
-    self, AddMemberBody, ClusterQuery, ClusterStateAnswer, DigestAnswer, DigestQuery, Group, NodeAnswer, PageQuery,
+    self, AddMemberBody, ClusterQuery, ClusterStateAnswer, DigestAnswer, DigestOptions, Group, NodeAnswer, PageQuery,
     TransferAnswer, TransferBody, UpgradeAnswer, WorkerAnswer, WorkersAnswer,
 };
-use bravo_api::{Timestamp, proto};
 use bravo_common::ids::META_GROUP;
 use bravo_model::{Code, Refusal};
 use http::StatusCode;
@@ -40,12 +40,19 @@ pub(super) async fn overview(State(app): State<Arc<App>>, _: Asked<ClusterQuery>
     path = paths::CLUSTER_DIGEST,
     tag = "cluster",
     operation_id = "compareDigests",
-    params(DigestQuery),
+    params(DigestOptions),
     responses((status = 200, description = "Equal digests: equal states.", body = DigestAnswer)),
 )]
-pub(super) async fn digests(State(app): State<Arc<App>>, call: Call, Asked(query): Asked<DigestQuery>) -> Answered {
-    let asked = proto::DigestRequest { at: query.at, full: query.full };
-    problem::ok(&DigestAnswer::from(digest::compare(&app, &call, asked).await?))
+pub(super) async fn digests(State(app): State<Arc<App>>, call: Call, Asked(query): Asked<DigestOptions>) -> Answered {
+    let which = match (query.at, query.full) {
+        (at, false) => at.into(),
+        (None, true) => digest::Which::Full,
+        (Some(_), true) => {
+            let detail = "full: not together with at, which names a digest that was begun already";
+            return Err(Refusal::new(Code::InvalidArgument, detail).into());
+        }
+    };
+    problem::ok(&DigestAnswer::from(digest::compare(&app, &call, which).await?))
 }
 
 /// Move a group's leadership to a node.

@@ -22,6 +22,23 @@ const ASKS: u32 = 40;
 /// The answer is given so long before the caller stops waiting.
 const MARGIN: Duration = Duration::from_millis(100);
 
+/// Which digests are asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Which {
+    /// Those at this index, where that is still to be had.
+    At(u64),
+    /// Those at a marker that is put into each group's log now.
+    New,
+    /// New ones for which replicas read all rows.
+    Full,
+}
+
+impl From<Option<u64>> for Which {
+    fn from(index: Option<u64>) -> Self {
+        index.map_or(Self::New, Self::At)
+    }
+}
+
 /// What comes of asking a replica.
 #[derive(Debug, PartialEq, Eq)]
 enum Outcome {
@@ -32,16 +49,11 @@ enum Outcome {
     StillReading,
 }
 
-/// Asks all replicas that can be reached; at `at`, where that is still to be had, else at a marker
-/// that is put into each group's log now.
-pub(crate) async fn compare(
-    app: &Arc<App>,
-    call: &Call,
-    asked: proto::DigestRequest,
-) -> Result<proto::DigestResponse, Refusal> {
+/// Asks all replicas that can be reached.
+pub(crate) async fn compare(app: &Arc<App>, call: &Call, which: Which) -> Result<proto::DigestResponse, Refusal> {
     let groups = 0..=GroupId::from(app.cluster.partitions());
-    let digests = try_join_all(groups.map(|group| one(app, call, group, asked))).await?;
-    if let Some(index) = asked.at
+    let digests = try_join_all(groups.map(|group| one(app, call, group, which))).await?;
+    if let Which::At(index) = which
         && digests.iter().all(|digest| digest.replicas.is_empty())
     {
         let detail = format!("at: no replica has a digest of index {index}; it is one that an answer named lately");
@@ -52,20 +64,15 @@ pub(crate) async fn compare(
     Ok(proto::DigestResponse { partitions: digests.collect(), meta })
 }
 
-async fn one(
-    app: &Arc<App>,
-    call: &Call,
-    group: GroupId,
-    asked: proto::DigestRequest,
-) -> Result<proto::PartitionDigest, Refusal> {
-    let index = match asked.at {
-        Some(index) => index,
-        None => app.cluster.mark(group, call.deadline).await?,
+async fn one(app: &Arc<App>, call: &Call, group: GroupId, which: Which) -> Result<proto::PartitionDigest, Refusal> {
+    let index = match which {
+        Which::At(index) => index,
+        Which::New | Which::Full => app.cluster.mark(group, call.deadline).await?,
     };
     let end = call.deadline.checked_sub(MARGIN).unwrap_or(call.deadline);
     let partition = if group == META_GROUP { 0 } else { group - 1 };
     let asks = app.cluster.members().into_keys().map(|node| async move {
-        let digest = ask(app, node, GetDigest { group, index }, asked.full);
+        let digest = ask(app, node, GetDigest { group, index }, which == Which::Full);
         let is_reading = || async move {
             app.cluster.call(node, HasBegunDigest(GetDigest { group, index })).await.unwrap_or(false)
         };

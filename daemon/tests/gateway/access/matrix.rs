@@ -102,7 +102,7 @@ fn operation_of(method: &str) -> String {
         ("Cluster", "Get") => "getCluster".into(),
         ("Cluster", "GetPlacement") => "getPlacement".into(),
         ("Cluster", "PutPlacement") => "putPlacement".into(),
-        ("Cluster", "Digest") => "compareDigests".into(),
+        ("Cluster", "Digest" | "FullDigest") => "compareDigests".into(),
         ("Cluster", "Transfer") => "transferLeadership".into(),
         ("Cluster", "AddMember") => "addMember".into(),
         ("Cluster", "RemoveMember") => "removeMember".into(),

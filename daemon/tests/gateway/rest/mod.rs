@@ -336,6 +336,8 @@ async fn a_digest_may_be_asked_for_again_by_its_index() {
     assert_eq!(again["replicas"].as_array().map(Vec::len), Some(3), "{again}");
     assert_eq!(again, first);
     assert_eq!(get("/api/v1/cluster/digest?at=1").await.code(), "not_found", "nobody asked for that one");
+    let both = format!("/api/v1/cluster/digest?full=true&at={}", first["index"]);
+    assert_eq!(get(&both).await.code(), "invalid_argument", "that one may not have read all rows");
 }
 
 #[tokio::test]
