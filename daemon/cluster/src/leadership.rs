@@ -41,13 +41,12 @@ async fn hand_over_group(cluster: &Cluster, group: &Group) -> bool {
     if !group.raft.is_leader() {
         return false;
     }
-    for successor in group.successors() {
-        if cluster.takes_leadership(successor).await && group.hand_to(successor).await.is_ok() {
-            let _ = tokio::time::timeout(SUCCEEDS_WITHIN, succeeded(cluster.node, group)).await;
-            return true;
-        }
+    let Some(successor) = cluster.successor(group).await else { return false };
+    if group.hand_to(successor).await.is_err() {
+        return false;
     }
-    false
+    let _ = tokio::time::timeout(SUCCEEDS_WITHIN, succeeded(cluster.node, group)).await;
+    true
 }
 
 /// Ready when another node leads, and all that this one proposed is applied here: only then are its callers answered.

@@ -19,7 +19,7 @@ fn soon() -> Instant {
     Instant::now() + Duration::from_secs(60)
 }
 
-async fn start(nodes: u16, scrub_interval_ms: u64) -> Embedded {
+pub(super) async fn start(nodes: u16, scrub_interval_ms: u64) -> Embedded {
     let mut embedded = Embedded::prepare(nodes).unwrap();
     for config in &mut embedded.configs {
         config.cluster.partitions = 1;
@@ -56,7 +56,7 @@ async fn enqueue(cluster: &Cluster, jobs: usize) -> Vec<u64> {
 }
 
 /// A row of no table, behind all others.
-fn stray() -> Key {
+pub(super) fn stray() -> Key {
     Key::new(&[0xff, 0xff])
 }
 

@@ -1,16 +1,18 @@
-//! A leader that is removed from its group.
+//! A leader that is removed from its group, or must give it up.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use bravo_cluster::raft::group::Group;
 use bravo_common::ids::{NodeId, partition_group};
+use bravo_model::Txn;
 use bravo_tests::embedded::Embedded;
 use bravo_tests::links::UdpLinks;
 use futures_util::FutureExt;
 use openraft::ChangeMembers;
 
-use super::{prepare_patient, soon};
+use super::healing::{start, stray};
+use super::{prepare_patient, remove, soon};
 
 /// Nodes with one partition.
 fn prepare(nodes: u16) -> Embedded {
@@ -58,6 +60,50 @@ async fn a_leader_that_was_removed_answers_no_read_once_another_may_lead() {
     first(&embedded, "takes over", |node, group| node != removed && group.replica.is_leader()).await;
     assert_ne!(group.age(), Some(Duration::ZERO), "it takes its state for fresh");
     assert!(group.linearize().await.is_err(), "it answers by the lease that it had");
+}
+
+/// Whether a leader that is made to go is followed by the voter that takes leaderships, whichever of the two that is.
+async fn is_followed_by_the_willing(goes: impl AsyncFn(&Embedded, NodeId, &Group)) -> bool {
+    for further in [1, 2] {
+        let embedded = start(3, 100).await;
+        let is_followed = |node, group: &Group| {
+            group.replica.is_leader() && (1..=3).all(|other| other == node || group.acknowledged(other).is_some())
+        };
+        let (leader, group) = first(&embedded, "leads both others", is_followed).await;
+        let unwilling = embedded.cluster((leader as usize - 1 + further) % 3);
+        unwilling.decline_leadership();
+        goes(&embedded, leader, &group).await;
+        let (next, _) = first(&embedded, "takes over", |node, group| node != leader && group.replica.is_leader()).await;
+        if next == unwilling.node {
+            return false;
+        }
+    }
+    true
+}
+
+/// After a stall of the machine any voter may be elected, so there are several tries.
+async fn asks_its_successor(goes: impl AsyncFn(&Embedded, NodeId, &Group)) {
+    for _ in 0..4 {
+        if is_followed_by_the_willing(&goes).await {
+            return;
+        }
+    }
+    panic!("it hands over to a node that is about to stop");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_is_removed_asks_its_successor_first() {
+    asks_its_successor(async |embedded, leader, _| remove(&embedded.cluster(leader as usize % 3), leader).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_is_to_be_repaired_asks_its_successor_first() {
+    asks_its_successor(async |embedded, _, group| {
+        group.replica.state.write().put(stray(), vec![1].into());
+        // A group in which nothing happens is not compared again.
+        embedded.cluster(0).mark(partition_group(0), soon()).await.unwrap();
+    })
+    .await;
 }
 
 /// The other voter needs its vote, and cannot have it, since it lacks that entry.

@@ -99,7 +99,7 @@ impl Healing {
 async fn avoid_leading(cluster: &Cluster, group: &Group) {
     loop {
         if group.raft.is_leader()
-            && let Some(&successor) = group.successors().first()
+            && let Some(successor) = cluster.successor(group).await
         {
             let _ = group.hand_to(successor).await;
         }

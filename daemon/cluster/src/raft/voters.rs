@@ -72,7 +72,7 @@ impl Group {
     }
 
     /// At the leader: who can take over when it goes; not the same node first for all groups.
-    pub(crate) fn successors(&self) -> Vec<NodeId> {
+    pub(crate) fn candidates(&self) -> Vec<NodeId> {
         let own = *self.raft.node_id();
         let mut able: Vec<NodeId> = self.voters().into_iter().filter(|id| *id != own && self.may_lead(*id)).collect();
         let first = self.replica.group as usize % able.len().max(1);
@@ -120,17 +120,21 @@ impl Group {
         }
     }
 
-    /// At the leader: removes the node; hands leadership over first if it is this one.
-    pub async fn remove_member(&self, node: NodeId) -> Result<(), ProposeError> {
+    /// At the leader: removes the node; if it is this one, hands leadership to the successor instead, if there is any.
+    pub(crate) async fn remove_member(
+        &self,
+        node: NodeId,
+        successor: impl Future<Output = Option<NodeId>>,
+    ) -> Result<(), ProposeError> {
         self.must_lead()?;
         let (voters, nodes) = self.membership();
         if voters.contains(&node) {
             self.can_do_without(node, &voters).await?;
         }
         if node == *self.raft.node_id()
-            && let Some(&other) = self.successors().first()
+            && let Some(other) = successor.await
         {
-            let _ = self.hand_to(other).await;
+            let _ = self.transfer(other).await;
             return Err(ProposeError::NotLeader(Some(other)));
         }
         if voters.contains(&node) {

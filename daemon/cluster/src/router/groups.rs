@@ -60,7 +60,8 @@ impl Cluster {
             Ok(cluster.known_group(group)?.add_member(node, member).await?)
         });
         self.answer(self, async |cluster: Arc<Self>, _, RemoveMember { group, node }| {
-            Ok(cluster.known_group(group)?.remove_member(node).await?)
+            let here = cluster.known_group(group)?;
+            Ok(here.remove_member(node, cluster.successor(here)).await?)
         });
         self.answer(self, async |cluster: Arc<Self>, _, GetStatus| {
             let applied = cluster.groups.iter().map(|group| (group.replica.group, group.replica.applied())).collect();
@@ -127,6 +128,16 @@ impl Cluster {
         }
         let answer = tokio::time::timeout(OFFER_PATIENCE, self.call(node, OfferLeadership)).await;
         matches!(answer, Ok(Ok(()) | Err(CallError::Transport(TransportError::Unsupported(_)))))
+    }
+
+    /// At the leader: a voter that can take the group over without a pause, and says that it will.
+    pub(crate) async fn successor(&self, group: &Group) -> Option<NodeId> {
+        for candidate in group.candidates() {
+            if self.takes_leadership(candidate).await {
+                return Some(candidate);
+            }
+        }
+        None
     }
 
     /// Whether somebody moved the group's leadership here lately, so that it is to stay.
