@@ -1,4 +1,4 @@
-"""How long a job waits beside a backlog that is not for its worker, or that is removed. Needs Linux.
+"""How long a job waits beside a backlog that is not for its worker, that only lies there, or that is removed. Needs Linux.
 
 python3 benches/passing.py FOLDER_OF_PROGRAMS [--only CASE...] [--jobs N] [--port N]
 """
@@ -13,7 +13,7 @@ from urllib.error import HTTPError
 from at_once import observe, sweep
 from calls import fill, idle_ms
 from cluster import QUEUE, Cluster
-from kinds import KINDS, PROJECTS, Json, Kind, post
+from kinds import BATCH, DAY_MS, KINDS, PROJECTS, Json, Kind, add, post, scattered
 
 NEIGHBOUR = "neighbour"
 PATIENCE_S = 120
@@ -25,6 +25,9 @@ ASKS = 200
 KEYS = 10
 SLOTS = 8
 TENANTS = 5_000
+QUEUES = 5_000
+SETTLE_S = 15
+REST_S = 45
 
 
 def until_leased(cluster: Cluster, fields: Json, labels: dict[str, str]) -> str:
@@ -104,7 +107,27 @@ def journals(cluster: Cluster, jobs: int) -> None:
     observe(cluster, NEIGHBOUR, f"{runs} runs of {STEPS} steps are purged", lambda: sweep(cluster, "purge"))
 
 
-CASES = {"key": key, "slots": slots, "tenants": tenants, "hosts": hosts, "deadlines": deadlines, "journals": journals}
+def at_rest(cluster: Cluster, name: str) -> None:
+    """Nothing happens to the backlog, but the node looks at it for its charts, for scaling and for definitions."""
+    cluster.put_queue(NEIGHBOUR)
+    time.sleep(SETTLE_S)
+    before = cluster.cpu_seconds()
+    observe(cluster, NEIGHBOUR, name, lambda: time.sleep(REST_S))
+    print(f"  CPU time in a second: {(cluster.cpu_seconds() - before) / REST_S * 1e3:.0f} ms", flush=True)
+
+
+def queues(cluster: Cluster, jobs: int) -> None:
+    for first in range(0, jobs, BATCH):
+        add(cluster, f"q{first * QUEUES // jobs}", KINDS["ready"], range(first, first + BATCH))
+    at_rest(cluster, f"{jobs} jobs wait in {min(QUEUES, jobs // BATCH)} queues")
+
+
+def delays(cluster: Cluster, jobs: int) -> None:
+    fill(cluster, Kind(lambda number: {"delay_ms": scattered(number, DAY_MS)}), range(jobs))
+    at_rest(cluster, f"{jobs} jobs are due within a day")
+
+
+CASES = {case.__name__: case for case in (key, slots, tenants, hosts, deadlines, journals, queues, delays)}
 
 
 def main() -> None:

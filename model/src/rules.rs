@@ -25,6 +25,7 @@
 //! | 17 | the backlog of a concurrency key waits in chains, which are parked whole |
 //! | 18 | such a backlog is counted over all fairness keys; the next backlog opens parked chains |
 //! | 19 | no other rows; snapshots have the sums of their rows' hashes, of which digests are made |
+//! | 20 | a cancelled run is kept until its children are cancelled; bounds for what a raised concurrency limit lets back, and timers release; a retry passes sub-workflows that succeeded; leases say when runs woke |
 //!
 //! Whoever changes what is written adds a line here, branches on `State::rules`, and gives new
 //! commands their rules in `of_command`. How rows and commands grow is said in [`crate::grown`].
@@ -37,9 +38,9 @@ use crate::table;
 use crate::txn::Read;
 
 /// The first version of bravod that knows each of the rules, from 1 on.
-const VERSIONS: [&str; 19] = [
+const VERSIONS: [&str; 20] = [
     "0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0",
-    "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0", "0.18.0", "0.19.0",
+    "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0", "0.18.0", "0.19.0", "0.20.0",
 ];
 
 /// The oldest rules that this build still applies.
@@ -140,6 +141,17 @@ pub(crate) const REOPENED_CHAINS: u32 = 18;
 
 /// From these rules on a digest is a sum of the rows' hashes, and no node goes back to a version that cannot open snapshots with sums.
 pub const ROW_SUMS: u32 = 19;
+
+/// From these rules on a cancelled run is not removed before its children are cancelled, and one that is retried first keeps them.
+pub(crate) const CHILDREN_FIRST: u32 = 20;
+/// From these rules on the lease of a run says when it was woken, and not when it was ready before its wait.
+pub(crate) const WOKEN_AT: u32 = 20;
+/// From these rules on one command lets a bounded number of parked jobs back beyond one for each job that it changes.
+pub(crate) const COUNTED_RETURNS: u32 = 20;
+/// From these rules on the tasks that wait for a timer count as work of the tick that ends it.
+pub(crate) const COUNTED_DEPENDENTS: u32 = 20;
+/// From these rules on the retry of a workflow leaves its parts that succeeded as they are.
+pub(crate) const SHALLOW_RETRIES: u32 = 20;
 
 /// The last command of [`OLDEST`]. Raising the rules is proposed when every node knows how.
 const RAISE: u32 = 59;

@@ -72,8 +72,10 @@ pub(crate) struct State<'a> {
     pub(crate) made: usize,
     /// The work of expressions that the present command has run.
     pub(crate) spent: u64,
-    /// Rows of runs and workflows that the present command has removed, and what it has stopped, counted in such rows.
+    /// Rows of runs and workflows that the present command has removed, and what it has stopped or released, counted in such rows.
     pub(crate) cleared: usize,
+    /// Parked jobs that the present command has let back, beyond the first one each time.
+    pub(crate) returns: u32,
     /// What the present command has parsed for expressions.
     pub(crate) parsed: Parsed,
     /// Workflows that may be over for good, to be packed when the command is done.
@@ -140,6 +142,7 @@ impl<'a> State<'a> {
             made: 0,
             spent: 0,
             cleared: 0,
+            returns: 0,
             parsed: Parsed::default(),
             over: Vec::new(),
             happened: None,

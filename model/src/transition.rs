@@ -195,6 +195,9 @@ impl State<'_> {
     /// those that came back earlier, and more until the free slots have somebody. How many there were.
     pub(crate) fn unpark(&mut self, queue: u32, hash: &H16, mut came_free: u64) -> u64 {
         let limit = u64::from(self.queue(queue).def.config.concurrency_per_key);
+        // After a limit was raised, each key of a thousand acks may have as many free slots. Late ones are filled as their leases
+        // begin or end.
+        let may_catch_up = self.rules < rules::COUNTED_RETURNS || self.returns < limits::SWEEP_MAX;
         let mut choosy = Vec::new();
         for returned in 0..u64::from(limits::SWEEP_MAX) {
             let slot: Slot = self.read(&table::by_key(tag::SLOT, queue, hash)).unwrap_or_default();
@@ -205,6 +208,12 @@ impl State<'_> {
             }
             if slot.returned >= free && returned >= came_free {
                 break;
+            }
+            if returned > 0 {
+                if !may_catch_up {
+                    break;
+                }
+                self.returns = self.returns.saturating_add(1);
             }
             let front = row::front(self.rows(), &table::by_key(tag::PARKED, queue, hash));
             let Some(old) = front.and_then(|(key, seq)| self.job(row::parse(self.rows(), &key, &seq)?)) else {

@@ -1,5 +1,7 @@
 //! Reads of one group's state, on whichever replica is asked.
 
+use std::sync::Arc;
+
 use bravo_model::audit;
 use bravo_model::command::QueueDefinition;
 use bravo_model::filter::{Filter, Kind};
@@ -7,7 +9,7 @@ use bravo_model::key::ApiKey;
 use bravo_model::quota::{Quota, Usage};
 use bravo_model::schedule::Timetable;
 use bravo_model::workflow::{Event, TaskState};
-use bravo_model::{Code, JobState, Name, Read, Refusal, limits, rules, view};
+use bravo_model::{Code, JobState, Name, Read, Refusal, Time, limits, rules, view};
 use futures_util::future::BoxFuture;
 
 use crate::protocol::{
@@ -34,7 +36,11 @@ pub async fn answer(replica: &Replica, query: &AnyQuery) -> Result<AnyAnswer, Re
     if let AnyQuery::Job(queries::Job { seq }) = query {
         return Ok(AnyAnswer::Job(job(replica, *seq).await?.map(Box::new)));
     }
-    let answer = look(replica, query);
+    let answer = match query {
+        AnyQuery::Queues(_) => Some(AnyAnswer::Queues(queues(replica))),
+        AnyQuery::Schedules(_) => Some(all_schedules(replica)),
+        _ => look(replica, query),
+    };
     replica.is_sound()?;
     answer.ok_or_else(|| Refusal::new(Code::InvalidArgument, "this version does not answer such a query"))
 }
@@ -46,7 +52,7 @@ fn look(replica: &Replica, query: &AnyQuery) -> Option<AnyAnswer> {
     let now = replica.clock.now();
     Some(match query {
         // Answered above.
-        AnyQuery::Job(_) => AnyAnswer::Job(None),
+        AnyQuery::Job(_) | AnyQuery::Queues(_) | AnyQuery::Schedules(_) => return None,
         AnyQuery::JobRecord(queries::JobRecord { seq }) => {
             let read = |job| JobRead { job, payload: None, result: None, failed: Vec::new() };
             AnyAnswer::Job(view::job(state, *seq).map(read).map(Box::new))
@@ -61,10 +67,8 @@ fn look(replica: &Replica, query: &AnyQuery) -> Option<AnyAnswer> {
             AnyAnswer::Jobs(JobsPage { jobs: page.jobs, next: page.next })
         }
         AnyQuery::Queue(queries::Queue { name }) => {
-            AnyAnswer::Queues(view::queue(state, name).map(|queue| counts(replica, queue)).into_iter().collect())
-        }
-        AnyQuery::Queues(_) => {
-            AnyAnswer::Queues(view::queues(state).into_iter().map(|queue| counts(replica, queue)).collect())
+            let counted = |queue| counts(replica, &queue, view::oldest_ready_at(state, &queue));
+            AnyAnswer::Queues(view::queue(state, name).map(counted).into_iter().collect())
         }
         AnyQuery::Lendable(queries::Lendable { queue }) => {
             let (leases, until) = view::lendable(state, queue, 0, now);
@@ -116,11 +120,6 @@ fn look(replica: &Replica, query: &AnyQuery) -> Option<AnyAnswer> {
         AnyQuery::TaskIds(queries::TaskIds { seq }) => AnyAnswer::TaskIds(task_ids(state, *seq)),
         AnyQuery::Schedule(queries::Schedule { name }) => {
             schedules(replica, schedule(replica, state, name).into_iter().collect())
-        }
-        AnyQuery::Schedules(_) => {
-            let names = view::schedules(state).into_iter().map(|schedule| schedule.name);
-            let found = names.filter_map(|name| schedule(replica, state, &name));
-            schedules(replica, found.map(|(read, timetable)| (read.brief(), timetable)).collect())
         }
         AnyQuery::Artifact(queries::Artifact { project, path, version }) => {
             AnyAnswer::Artifact(view::artifact(state, project, path, *version).map(Box::new))
@@ -283,6 +282,13 @@ fn schedule(replica: &Replica, rows: &impl Read, name: &Name) -> Option<(Schedul
     Some((ScheduleRead { schedule: row.first, target, source, now: replica.clock.now() }, row.new))
 }
 
+/// Entries may be applied between two schedules, since what each starts may be large.
+fn all_schedules(replica: &Replica) -> AnyAnswer {
+    let all = view::schedules(&*replica.state.read());
+    let found = all.iter().filter_map(|one| schedule(replica, &*replica.state.read(), &one.name));
+    schedules(replica, found.map(|(read, timetable)| (read.brief(), timetable)).collect())
+}
+
 /// Nodes that know no timetables ask as long as the group goes by the first rules, and there are none.
 fn schedules(replica: &Replica, found: Vec<(ScheduleRead, Timetable)>) -> AnyAnswer {
     if replica.rules() < rules::TIMETABLES {
@@ -310,7 +316,17 @@ fn job(replica: &Replica, seq: u64) -> BoxFuture<'_, Result<Option<JobRead>, Ref
 
 /// All queues' counts.
 pub fn queues(replica: &Replica) -> Vec<QueueCounts> {
-    view::queues(&*replica.state.read()).into_iter().map(|queue| counts(replica, queue)).collect()
+    let (queues, ages) = queues_with_ages(replica);
+    queues.iter().map(|queue| counts(replica, queue, ages.of(queue))).collect()
+}
+
+/// All queues as they are at one moment. Entries may be applied while their ages are read.
+pub fn queues_with_ages(replica: &Replica) -> (Vec<view::QueueView>, Arc<view::Ages>) {
+    let queues = view::queues(&*replica.state.read());
+    let before = replica.ages.lock().clone();
+    let ages = Arc::new(before.renewed(&queues, || replica.state.read()));
+    *replica.ages.lock() = ages.clone();
+    (queues, ages)
 }
 
 /// How often templates were changed (meta).
@@ -338,7 +354,7 @@ pub fn definitions(replica: &Replica) -> Vec<QueueDefinition> {
     view::definitions(&*replica.state.read())
 }
 
-fn counts(replica: &Replica, queue: view::QueueView) -> QueueCounts {
+fn counts(replica: &Replica, queue: &view::QueueView, oldest_ready_at: Option<Time>) -> QueueCounts {
     QueueCounts {
         name: queue.name.clone(),
         ready: queue.count(JobState::Ready),
@@ -347,7 +363,7 @@ fn counts(replica: &Replica, queue: view::QueueView) -> QueueCounts {
         leased: queue.count(JobState::Leased),
         dead: queue.count(JobState::Dead),
         finished: queue.count(JobState::Succeeded) + queue.count(JobState::Cancelled),
-        oldest_ready_at: queue.oldest_ready_at,
+        oldest_ready_at,
         version: queue.version,
         is_defined: queue.is_defined,
         is_deleted: queue.is_deleted,

@@ -12,6 +12,7 @@ use crate::pick::{Found, Front, Kept, Picker, Sight};
 use crate::planted::Bug;
 use crate::reply::{Leased, LeasedJob, Reply};
 use crate::row;
+use crate::rules;
 use crate::state::State;
 use crate::table::{self, tag};
 use crate::txn::Key;
@@ -233,6 +234,8 @@ impl State<'_> {
         job.keeping.place = Place::Nowhere;
         job.keeping.charged = charged;
         self.transition(Some(&old), Some(&job));
+        // The `run_at` of a run that was woken is from before its wait.
+        let may_have_slept = old.lease_token > 0 && self.rules >= rules::WOKEN_AT;
         given.push(LeasedJob {
             seq: job.seq,
             queue: job.queue,
@@ -247,7 +250,7 @@ impl State<'_> {
             metadata: job.metadata,
             workflow: job.workflow,
             priority: job.priority,
-            ready_at: job.run_at,
+            ready_at: if may_have_slept { job.keeping.ready_at } else { job.run_at },
             lane,
         });
         Met::Given

@@ -194,7 +194,7 @@ mod tests {
     use crate::lifecycle::{Class, Lifecycle, Move, Rule, Stay, Stays, VersionId};
     use crate::template::Expected;
     use crate::testing::{World, name, refusal};
-    use crate::{Code, Effect, Envelope, Reply, limits, view};
+    use crate::{Code, Effect, Envelope, Key, Reply, limits, view};
 
     /// One chunk, named by the number.
     fn chunked(number: u8) -> Manifest {
@@ -280,7 +280,23 @@ mod tests {
         world.tick(1);
         assert_eq!(paths(&world), ["other"]);
         world.tick(1);
-        assert_eq!(view::put_away(&world.rows, None, 10), [], "nothing is left of it");
+        assert_eq!(view::put_away(&world.rows, &Key::LOWEST, 10).versions, [], "nothing is left of it");
+    }
+
+    #[test]
+    fn pages_of_what_was_put_away_pass_a_bounded_number_of_hot_versions() {
+        let mut world = World::new();
+        set(&mut world, 1, vec![rule("cold", [100, 9_000, 9_900]), rule("hot", [1_000, 9_000, 9_900])]);
+        for path in (0..100).map(|n| format!("hot{n}")).chain((0..3).map(|n| format!("cold{n}"))) {
+            put(&mut world, &path, coded(1));
+        }
+        world.tick(100);
+        move_all(&mut world);
+        let page = |from: Key| view::put_away(&world.rows, &from, 1);
+        let pages = std::iter::successors(Some(page(Key::LOWEST)), |before| before.next.map(page));
+        let found: Vec<usize> = pages.map(|page| page.versions.len()).collect();
+        assert!(found.len() >= 6 && found.iter().all(|versions| *versions <= 1), "{found:?}");
+        assert_eq!(found.iter().sum::<usize>(), 3);
     }
 
     #[test]
@@ -294,7 +310,7 @@ mod tests {
         move_all(&mut world);
         assert_eq!(view::coded(&world.rows, None, 10), []);
         assert!(!view::is_referred(&world.rows, &[1; 32]), "the nodes need not have its shards any more");
-        assert_eq!(view::put_away(&world.rows, None, 10)[0].2, [[1; 32]], "the tier keeps it whole");
+        assert_eq!(view::put_away(&world.rows, &Key::LOWEST, 10).versions[0].2, [[1; 32]], "the tier keeps it whole");
         world.tick(200);
         world.tick(1);
         assert_eq!(paths(&world), [] as [String; 0]);

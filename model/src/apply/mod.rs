@@ -117,7 +117,7 @@ impl State<'_> {
         }
         let mut effects = Vec::new();
         self.scope = envelope.scope;
-        (self.made, self.spent, self.cleared) = (0, 0, 0);
+        (self.made, self.spent, self.cleared, self.returns) = (0, 0, 0, 0);
         let reply = self.run(envelope.command, &mut effects).unwrap_or_else(Reply::Refused);
         self.scope = None;
         let reply = self.settle(reply);
@@ -287,44 +287,11 @@ fn invalid<T>(detail: impl Into<String>) -> Result<T, Refusal> {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::RefCell;
-    use std::collections::BTreeMap;
 
     use super::*;
     use crate::table::tag;
-    use crate::testing::new_job;
-    use crate::txn::{Key, Read, Value};
-
-    /// A map that remembers what could not be read.
-    #[derive(Default)]
-    struct Noting {
-        rows: BTreeMap<Key, Value>,
-        unreadable: RefCell<Vec<String>>,
-    }
-
-    impl Read for Noting {
-        fn get(&self, key: &Key) -> Option<Value> {
-            Read::get(&self.rows, key)
-        }
-
-        fn scan(&self, from: &Key, to: &Key, visit: &mut dyn FnMut(&Key, &Value) -> bool) {
-            self.rows.scan(from, to, visit);
-        }
-
-        fn unreadable(&self, what: String) {
-            self.unreadable.borrow_mut().push(what);
-        }
-    }
-
-    impl Txn for Noting {
-        fn put(&mut self, key: Key, value: Value) {
-            self.rows.put(key, value);
-        }
-
-        fn delete(&mut self, key: &Key) {
-            self.rows.delete(key);
-        }
-    }
+    use crate::testing::{Watched, new_job};
+    use crate::txn::Read;
 
     fn entry(command: Command) -> Entry {
         Entry { at: 7, commands: vec![Envelope::plain(command).encode()] }
@@ -338,10 +305,10 @@ mod tests {
         later_command[2] = 120;
         longer.push(0);
         for unknown in [later_format, later_command, longer, known[..5].to_vec(), Vec::new()] {
-            let mut rows = Noting::default();
+            let mut rows = Watched::default();
             apply(&mut rows, 1, &Entry { at: 7, commands: vec![unknown.into(), known.clone()] });
             assert_eq!(rows.unreadable.take().len(), 1);
-            let mut without = Noting::default();
+            let mut without = Watched::default();
             apply(&mut without, 1, &Entry { at: 7, commands: vec![known.clone()] });
             assert_eq!(rows.rows, without.rows);
             assert_eq!(without.unreadable.take(), Vec::<String>::new());
@@ -350,7 +317,7 @@ mod tests {
 
     #[test]
     fn rules_are_raised_by_a_command_never_lowered_and_end_a_replica_that_does_not_know_them() {
-        let mut rows = Noting::default();
+        let mut rows = Watched::default();
         apply(&mut rows, 1, &entry(Command::Tick));
         assert_eq!(rules::of(&rows), Rules::default());
         assert!(!rows.contains(&table::rules()), "older builds have the same rows");
@@ -366,13 +333,13 @@ mod tests {
 
     #[test]
     fn a_row_with_more_or_less_in_it_than_this_version_knows_is_not_taken_for_absent() {
-        let mut rows = Noting::default();
+        let mut rows = Watched::default();
         apply(&mut rows, 1, &entry(Command::Enqueue(vec![new_job()])));
         for key in [table::meta(), table::by_seq(tag::JOB, 1), table::by_queue(tag::STATS, 1)] {
             let good = rows.rows.get(&key).cloned().unwrap();
             for bad in [[&good[..], &[0]].concat(), good[..good.len() - 1].to_vec()] {
                 rows.rows.insert(key, bad.into());
-                let mut after = Noting { rows: rows.rows.clone(), ..Noting::default() };
+                let mut after = Watched { rows: rows.rows.clone(), ..Watched::default() };
                 apply(&mut after, 1, &entry(Command::Cancel(1)));
                 assert!(!after.unreadable.take().is_empty(), "{key:?}");
             }

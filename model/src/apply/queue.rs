@@ -86,9 +86,9 @@ impl State<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::command::{Command, QueueDefinition};
+    use crate::command::{Ack, Command, QueueDefinition};
     use crate::testing::{World, name, refusal};
-    use crate::{Code, Reply, row, view};
+    use crate::{Code, Reply, invariant, limits, row, rules, view};
 
     #[test]
     fn a_partition_keeps_the_newest_definition() {
@@ -108,6 +108,31 @@ mod tests {
         world.set(crate::QueueConfig { concurrency_per_key: 2, ..crate::QueueConfig::default() });
         assert_eq!(world.lease(9), [seqs[1]]);
         assert_eq!(world.why(seqs[2]), "concurrency_limited");
+    }
+
+    #[test]
+    fn after_a_raised_limit_acks_let_a_bounded_number_back_and_leases_fill_all_slots() {
+        const KEYS: u64 = 100;
+        const SLOTS: u32 = 50;
+        for (rules, is_bounded) in [(rules::COUNTED_RETURNS - 1, false), (rules::COUNTED_RETURNS, true)] {
+            let mut world = World::new();
+            world.raise(rules);
+            world.check = false;
+            let add = |world: &mut World, n: u64| world.add(|job| job.concurrency_key = Some((n % KEYS).to_string()));
+            let first: Vec<u64> = (0..KEYS).map(|n| add(&mut world, n)).collect();
+            assert_eq!(world.lease(1_000), first);
+            for n in 0..KEYS * 60 {
+                add(&mut world, n);
+            }
+            world.set(crate::QueueConfig { concurrency_per_key: SLOTS, ..crate::QueueConfig::default() });
+            let open = |world: &World| view::queue(&world.rows, &name("q")).expect("it is there").open;
+            let before = open(&world);
+            world.ask(Command::Ack(first.iter().map(|&seq| Ack { seq, token: 1, result: None }).collect()));
+            assert_eq!(open(&world) - before <= KEYS + u64::from(limits::SWEEP_MAX + SLOTS), is_bounded);
+            let leased: usize = std::iter::repeat_with(|| world.lease(1_000).len()).take_while(|jobs| *jobs > 0).sum();
+            assert_eq!(leased as u64, KEYS * u64::from(SLOTS));
+            assert_eq!(invariant::check(&world.rows).first(), None);
+        }
     }
 
     #[test]

@@ -93,7 +93,9 @@ impl State<'_> {
             due::JOB => {
                 let job = self.job(u64::from_be_bytes(what.try_into().ok()?))?;
                 if crate::footprint::due_at(&job) == Some(at) {
-                    self.job_due(&job);
+                    if !self.must_stay_for_children(&job) {
+                        self.job_due(&job);
+                    }
                     return Some(());
                 }
             }

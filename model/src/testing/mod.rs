@@ -1,11 +1,13 @@
 //! A small world for unit tests: one partition, a clock, and every invariant checked after every command.
 
 pub(crate) mod run;
+mod watched;
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+pub(crate) use self::watched::Watched;
 use crate::command::{Ack, Command, Entry, Envelope, Idempotency, Lease, Nack, NewJob, QueueDefinition};
 use crate::invariant;
 use crate::reply::{ItemResult, Leased};

@@ -9,7 +9,10 @@ use crate::id::Name;
 use crate::lifecycle::{Class, Life, Lifecycle, Move, Stay, Stays, VersionId};
 use crate::row;
 use crate::table::{self, H16, tag};
-use crate::txn::Read;
+use crate::txn::{Key, Read};
+
+/// Versions that are looked at for each one that a page of those which were put away may have.
+const LOOKS_FOR_EACH: usize = 20;
 
 /// One version of an artifact.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -147,8 +150,14 @@ pub fn lifecycles(rows: &impl Read) -> Vec<Lifecycle> {
 
 /// Versions whose chunks are to be moved, behind one of them.
 pub fn moves(rows: &impl Read, after: Option<&VersionId>, limit: usize) -> Vec<Move> {
-    let wanted = of_versions::<Stay>(rows, tag::MOVE, after, limit, |_| true);
-    let whole = |(artifact, version, to)| {
+    let prefix = table::key(tag::MOVE, &[]);
+    let from = after.map_or(prefix, |id| table::after(&table::of_version(tag::MOVE, &id.artifact, id.version)));
+    let mut wanted = Vec::new();
+    row::walk(rows, &from, &prefix, &mut |key, value| {
+        wanted.extend(table::version_in(key).zip(row::parse::<Stay>(rows, key, value)));
+        wanted.len() < limit
+    });
+    let whole = |((artifact, version), to)| {
         let of: ArtifactVersion = row::read(rows, &table::artifact_version(&artifact, version))?;
         let id = VersionId { artifact, version, made_at: of.updated_at };
         Some(Move { id, from: life(rows, &artifact, version).stay, to, manifest: of.manifest })
@@ -156,15 +165,35 @@ pub fn moves(rows: &impl Read, after: Option<&VersionId>, limit: usize) -> Vec<M
     wanted.into_iter().filter_map(whole).collect()
 }
 
-/// Versions whose chunks are not hot any more, behind one of them, and where they are.
-pub fn put_away(rows: &impl Read, after: Option<&VersionId>, limit: usize) -> Vec<(VersionId, Stay, Vec<[u8; 32]>)> {
-    let found = of_versions::<Life>(rows, tag::LIFE, after, limit, |life| life.stay.class > Class::Hot);
-    let whole = |(artifact, version, life): (H16, u32, Life)| {
+/// A page of the versions whose chunks are not hot any more.
+#[derive(Debug)]
+pub struct PutAway {
+    /// Each with where its chunks are, and their hashes. There may be none though more follow.
+    pub versions: Vec<(VersionId, Stay, Vec<[u8; 32]>)>,
+    /// Where the next page begins, if there may be one.
+    pub next: Option<Key>,
+}
+
+/// Such a page; the first one begins at [`Key::LOWEST`]. A version that is hot still has a row among them if a rule waits for it.
+pub fn put_away(rows: &impl Read, from: &Key, limit: usize) -> PutAway {
+    let prefix = table::key(tag::LIFE, &[]);
+    let (mut found, mut looks, mut next) = (Vec::new(), 0, None);
+    row::walk(rows, from.max(&prefix), &prefix, &mut |key, value| {
+        if found.len() >= limit || looks >= limit.saturating_mul(LOOKS_FOR_EACH) {
+            next = Some(*key);
+            return false;
+        }
+        looks += 1;
+        let life = row::parse::<Life>(rows, key, value).filter(|life| life.stay.class > Class::Hot);
+        found.extend(table::version_in(key).zip(life));
+        true
+    });
+    let whole = |((artifact, version), life): ((H16, u32), Life)| {
         let of: ArtifactVersion = row::read(rows, &table::artifact_version(&artifact, version))?;
         let chunks = of.manifest.parts().map(|part| part.chunk.hash).collect();
         Some((VersionId { artifact, version, made_at: of.updated_at }, life.stay, chunks))
     };
-    found.into_iter().filter_map(whole).collect()
+    PutAway { versions: found.into_iter().filter_map(whole).collect(), next }
 }
 
 /// Where a version's chunks are, and are to be; none if it is not there any more.
@@ -178,23 +207,4 @@ pub fn stays(rows: &impl Read, id: &VersionId) -> Option<Stays> {
 
 fn life(rows: &impl Read, artifact: &H16, version: u32) -> Life {
     row::read(rows, &table::of_version(tag::LIFE, artifact, version)).unwrap_or_default()
-}
-
-/// Rows of a table by version, behind one of them.
-fn of_versions<T: serde::de::DeserializeOwned>(
-    rows: &impl Read,
-    table: u8,
-    after: Option<&VersionId>,
-    limit: usize,
-    wanted: impl Fn(&T) -> bool,
-) -> Vec<(H16, u32, T)> {
-    let prefix = table::key(table, &[]);
-    let from = after.map_or(prefix, |id| table::after(&table::of_version(table, &id.artifact, id.version)));
-    let mut found = Vec::new();
-    row::walk(rows, &from, &prefix, &mut |key, value| {
-        let row = row::parse::<T>(rows, key, value).filter(|row| wanted(row));
-        found.extend(row.zip(table::version_in(key)).map(|(row, (artifact, version))| (artifact, version, row)));
-        found.len() < limit
-    });
-    found
 }

@@ -8,7 +8,7 @@
 //!   workflows    opened, workflow, workflow_input, tasks, item, events, unprepared, workflows,
 //!                search_workflows, workflow_metadata, gathered, approvals
 //!   queues       queue, queues, load, lanes, lanes_at, lanes_from, deliverable, deliverable_at, offer, held, lendable, loans,
-//!                lent, urgency, leasable, next_priority, ready_by_priority
+//!                lent, urgency, leasable, next_priority, ready_by_priority, oldest_ready_at
 //!   artifacts    artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves, put_away,
 //!                shard_refs, stays
 //!   the clock    now, next_due
@@ -19,6 +19,7 @@
 //! ```
 
 mod access;
+mod ages;
 mod approvals;
 mod artifact;
 mod known;
@@ -37,10 +38,11 @@ mod why;
 mod workflow;
 
 pub use access::{audit, has_quotas, key, keys, quota, quotas, usage};
+pub use ages::{Ages, oldest_ready_at};
 pub use approvals::{Approval, approvals};
 pub use artifact::{
-    Found, artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles, moves,
-    put_away, shard_refs, stays,
+    Found, PutAway, artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles,
+    moves, put_away, shard_refs, stays,
 };
 pub use known::{Coming, Known, known};
 pub use lanes::{LaneLoad, QueueLanes, lane_number, lanes, lanes_at, lanes_from};

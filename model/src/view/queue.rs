@@ -11,20 +11,17 @@ use crate::queue::QueueConfig;
 use crate::row::{self, Flow, Loans, PRIORITIES, Stats};
 use crate::state::free_in_flight;
 use crate::table::{self, tag};
-use crate::txn::{Key, Read};
-
-/// Ready jobs looked at for the one that has waited longest.
-const OLDEST_OF: usize = 16;
+use crate::txn::Read;
 
 /// A queue in one partition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QueueView {
     /// The queue.
     pub name: Name,
+    /// What it is called in keys. A later queue of its name has another.
+    pub(super) number: u32,
     /// Jobs by state, in the order of [`JobState::ALL`].
     pub counts: [u64; JobState::ALL.len()],
-    /// Since when the job is ready that was enqueued first of those ready.
-    pub oldest_ready_at: Option<Time>,
     /// Ready jobs that a lease would be given now, but for rate and in-flight limits.
     pub open: u64,
     /// Nothing is delivered.
@@ -301,7 +298,7 @@ fn view(rows: &impl Read, number: u32, def: QueueDefinition) -> QueueView {
     QueueView {
         is_defined: def != undefined,
         is_deleted: arrived_before == Some(flow.arrived) && stats.unfinished() == 0,
-        oldest_ready_at: oldest_ready_at(rows, number),
+        number,
         open: stats.open_all(),
         counts: stats.counts,
         name: def.name,
@@ -312,17 +309,6 @@ fn view(rows: &impl Read, number: u32, def: QueueDefinition) -> QueueView {
         flow,
         open_by_priority: stats.open,
     }
-}
-
-/// `run_at` is when a job became ready, also after a retry or a lost lease.
-fn oldest_ready_at(rows: &impl Read, number: u32) -> Option<Time> {
-    let mut seqs = Vec::new();
-    let (from, to): (Key, Key) = (table::state(number, JobState::Ready, 0), table::state(number, JobState::Leased, 0));
-    rows.scan(&from, &to, &mut |key, _| {
-        seqs.push(table::last_u64(key));
-        seqs.len() < OLDEST_OF
-    });
-    seqs.into_iter().filter_map(|seq| row::job(rows, seq)).map(|job| job.run_at).min()
 }
 
 #[cfg(test)]

@@ -192,6 +192,18 @@ fn a_retry_has_runs_go_on_with_their_journals_unless_it_is_from_their_task() {
 }
 
 #[test]
+fn the_children_of_a_dead_run_go_on_when_it_is_set_aside_and_removed() {
+    let mut flow = Flow::start(Rules::newest(), vec![task("a")]);
+    let run = flow.begun("a");
+    let child = flow.spawn(run, "child");
+    flow.fail(run);
+    flow.ask(Command::RetryWorkflowFrom { seq: flow.seq, task: name("a") });
+    assert_eq!(flow.job(run).state, JobState::Cancelled);
+    flow.pass(8 * 86_400_000);
+    assert_eq!((view::job(&flow.rows, run), flow.job(child).state), (None, JobState::Ready));
+}
+
+#[test]
 fn a_retry_makes_children_anew_that_failed_or_were_stopped() {
     let mut flow = Flow::start(Rules::newest(), vec![task("a")]);
     let run = flow.begun("a");

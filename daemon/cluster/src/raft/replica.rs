@@ -10,10 +10,11 @@ use bravo_common::telemetry::events::{WebhookDelivered, WorkflowEnded};
 use bravo_common::time::wall_clock;
 use bravo_model::rules::{self, Rules};
 use bravo_model::trace::{Traced, Tracing};
-use bravo_model::{Effect, Time};
+use bravo_model::{Effect, Time, view};
 use bravo_storage::cache::PayloadCache;
 use bravo_storage::damaged::Mark;
 use bravo_storage::state::{EngineError, StateStore};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::clock::StateClock;
@@ -59,6 +60,8 @@ pub struct Replica {
     pub clock: StateClock,
     /// Attempts that failed lately.
     pub failures: Failures,
+    /// Since when jobs were ready at the last look at all queues.
+    pub(crate) ages: Mutex<Arc<view::Ages>>,
     /// What this node's disk has left.
     pub(crate) disk_space: Arc<DiskSpace>,
     /// The snapshot that a leader began to send last.
@@ -108,6 +111,7 @@ impl Replica {
             state: State::new(state),
             cache,
             clock: StateClock::default(),
+            ages: Mutex::default(),
             failures: Failures::default(),
             disk_space,
             incoming: Incoming::default(),

@@ -8,7 +8,7 @@ use bravo_cluster::query;
 use bravo_cluster::raft::group::Group;
 use bravo_common::ids::{META_GROUP, group_name};
 use bravo_common::telemetry::samples::{AgentSample, BackupSample, BreakerSample, Flows, PartitionSample, QueueSample};
-use bravo_model::{JobState, Name};
+use bravo_model::{JobState, Name, view};
 
 use super::readiness;
 use crate::app::App;
@@ -29,7 +29,7 @@ pub(crate) fn follow_leaders(app: &Arc<App>) {
 
 fn begin_flows(app: &App, group: &Group) {
     if group.replica.is_leader() {
-        let flows = query::queues(&group.replica).into_iter().map(|queue| (queue.name, queue.flow));
+        let flows = view::queues(&*group.replica.state.read()).into_iter().map(|queue| (queue.name, queue.flow));
         app.flows.begin(group.replica.partition.into(), flows.collect());
     }
 }

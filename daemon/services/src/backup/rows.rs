@@ -3,8 +3,7 @@
 use bravo_cluster::protocol::ColdName;
 use bravo_common::ids::GroupId;
 use bravo_model::artifact::{Chunk as Plain, Coded, Part as ArtifactPart};
-use bravo_model::lifecycle::VersionId;
-use bravo_model::{Read, Refusal, view};
+use bravo_model::{Key, Read, Refusal, view};
 use bravo_storage::state::Frozen;
 use bytes::Bytes;
 
@@ -66,12 +65,14 @@ pub fn each_chunk(
         let coded = |Coded { chunk, shards }| ArtifactPart { chunk, shards: Some(shards) };
         tell(page.into_iter().map(|refs| Chunk { partition, part: coded(refs.coded), cold: None }).collect())?;
     }
-    let mut after: Option<VersionId> = None;
-    loop {
-        let page = view::put_away(rows, after.as_ref(), PAGE);
-        let Some(last) = page.last() else { break };
-        after = Some(last.0);
-        let cold = page.into_iter().flat_map(|(id, stay, chunks)| {
+    let mut next = Some(Key::LOWEST);
+    while let Some(from) = next {
+        let page = view::put_away(rows, &from, PAGE);
+        next = page.next;
+        if page.versions.is_empty() {
+            continue;
+        }
+        let cold = page.versions.into_iter().flat_map(|(id, stay, chunks)| {
             let cold = move |(index, hash)| {
                 let part = ArtifactPart { chunk: Plain { hash, bytes: 0 }, shards: None };
                 Chunk { partition, part, cold: Some(ColdName { partition, id, stay, index }) }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bravo_cluster::{Cluster, homes};
+use bravo_cluster::{Cluster, homes, query};
 use bravo_common::ids::partition_group;
 use bravo_model::trace::{Step, Traced, What};
 use bravo_model::view::{self, QueueView};
@@ -68,10 +68,11 @@ impl Holds {
         loop {
             tokio::time::sleep(Duration::from_millis(LOOK_MS)).await;
             for replica in dispatch.cluster.job_groups().map(|group| &group.replica) {
-                let queues = if replica.is_leader() { view::queues(&*replica.state.read()) } else { Vec::new() };
+                let (queues, ages) =
+                    if replica.is_leader() { query::queues_with_ages(replica) } else { Default::default() };
                 let (now, mut found) = (replica.clock.now(), Vec::new());
                 for queue in queues {
-                    let Some(oldest) = queue.oldest_ready_at else { continue };
+                    let Some(oldest) = ages.of(&queue) else { continue };
                     let has_waited = now.saturating_sub(oldest) >= WAITED_MS_MIN;
                     let why = if has_waited { reason(&dispatch, &queue, &mut served).await } else { None };
                     found.push((queue.name, why));

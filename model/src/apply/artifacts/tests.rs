@@ -185,7 +185,8 @@ fn what_is_put_again_is_kept_as_it_came_last() {
     assert_eq!((chunks(&world), coded_chunks(&world)), (vec![], (vec![], 0)), "it is in the cold tier");
     assert!(matches!(world.ask(plain("a", coded(&[10, 20]))), Reply::ArtifactPut { changed: false, .. }));
     assert_eq!((chunks(&world), coded_chunks(&world).0), (vec![], vec![(10, 1), (20, 1)]), "it is back");
-    assert!(view::put_away(&world.rows, None, 9).is_empty() && view::stays(&world.rows, &moved.id).is_none());
+    assert!(view::put_away(&world.rows, &crate::Key::LOWEST, 9).versions.is_empty());
+    assert!(view::stays(&world.rows, &moved.id).is_none());
 }
 
 #[test]

@@ -10,6 +10,7 @@ use crate::command::NewJob;
 use crate::job::{Job, JobState, Payload};
 use crate::limits;
 use crate::reply::{Enqueued, Reply};
+use crate::rules;
 use crate::run::ask::check_key;
 use crate::run::{Child, NewChild, NewEntry, On, Parent, Run, Spawn, Wait, What};
 use crate::state::State;
@@ -120,6 +121,10 @@ impl State<'_> {
 
     /// Cancels children of a cancelled run, a bounded number at a time; none: there are no more.
     pub(in crate::apply) fn children_due(&mut self, seq: u64) -> Option<()> {
+        if self.rules >= rules::CHILDREN_FIRST && self.job(seq)?.state != JobState::Cancelled {
+            // It was retried meanwhile.
+            return None;
+        }
         let is_to_stop = |child: &Child| {
             let is_asked = || self.job(child.seq).is_none_or(|job| job.cancel_requested);
             self.read::<Parent>(&child.parent_key()).is_some_and(|parent| !parent.is_detached)
@@ -184,7 +189,7 @@ mod tests {
     use crate::run::{NewChild, Spawn};
     use crate::testing::run::{end_of, keys, said, signal};
     use crate::testing::{World, new_job, refusal};
-    use crate::{Code, JobState, Payload, QueueConfig};
+    use crate::{Code, JobState, Payload, QueueConfig, invariant, rules};
 
     fn ack(world: &mut World, seq: u64, json: &'static str) {
         let (token, result) =
@@ -247,6 +252,43 @@ mod tests {
         world.check = true;
         assert!(world.job(children[0].seq).cancel_requested && !world.job(kept).cancel_requested);
         assert!(children[1..].iter().all(|child| world.state(child.seq) == Some(JobState::Cancelled)));
+    }
+
+    #[test]
+    fn a_cancel_goes_down_also_where_the_run_is_not_kept() {
+        let keys: Vec<String> = (0..900).map(|number| format!("c{number}")).collect();
+        for (rules, left) in [(rules::CHILDREN_FIRST - 1, 900), (rules::CHILDREN_FIRST, 0)] {
+            let mut world = World::new();
+            world.raise(rules);
+            world.set(QueueConfig { retention_ms: 0, ..QueueConfig::default() });
+            let seq = world.leased(|_| {});
+            let kept = world.spawn(seq, &["kept"], |child| child.is_detached = true)[0].seq;
+            world.check = false;
+            let children = world.spawn(seq, &keys.iter().map(String::as_str).collect::<Vec<_>>(), |_| {});
+            world.park(seq, vec![signal("s", None)]).unwrap();
+            world.ask(Command::Cancel(seq));
+            world.tick(0);
+            assert_eq!(invariant::check(&world.rows), []);
+            assert_eq!((world.state(seq), world.state(kept)), (None, Some(JobState::Ready)));
+            assert_eq!(children.iter().filter(|child| world.state(child.seq) == Some(JobState::Ready)).count(), left);
+        }
+    }
+
+    #[test]
+    fn a_run_that_is_retried_before_its_cancel_went_down_keeps_its_children() {
+        for (rules, state) in
+            [(rules::CHILDREN_FIRST - 1, JobState::Cancelled), (rules::CHILDREN_FIRST, JobState::Ready)]
+        {
+            let mut world = World::new();
+            world.raise(rules);
+            let seq = world.leased(|_| {});
+            let child = world.spawn(seq, &["c"], |_| {})[0].seq;
+            world.park(seq, vec![end_of("c")]).unwrap();
+            world.ask(Command::Cancel(seq));
+            assert_eq!(refusal(&world.ask(Command::Retry(seq))), None);
+            world.tick(0);
+            assert_eq!(world.state(child), Some(state));
+        }
     }
 
     #[test]

@@ -27,6 +27,15 @@ impl State<'_> {
         self.child_ended(job);
     }
 
+    /// Cancels children of a cancelled run that is about to be removed, and with it what says whose they are. True if more are left.
+    pub(in crate::apply) fn must_stay_for_children(&mut self, job: &Job) -> bool {
+        self.rules >= rules::CHILDREN_FIRST
+            && job.state == JobState::Cancelled
+            // A dead run that its workflow has set aside counts as cancelled too, but its children go on.
+            && job.finished_at.is_some_and(|at| self.txn.contains(&table::run::due_children(at, job.seq)))
+            && self.children_due(job.seq).is_some()
+    }
+
     /// A job is removed with all that belongs to it.
     pub(crate) fn run_removed(&mut self, job: &Job) {
         if !self.has_runs() {

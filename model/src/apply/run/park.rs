@@ -91,7 +91,7 @@ mod tests {
     use crate::run::{NewWait, On, What};
     use crate::testing::run::{end_of, gave, keys, pause, question, said, signal};
     use crate::testing::{World, name};
-    use crate::{Code, JobState, QueueConfig, Reply, view};
+    use crate::{Code, JobState, QueueConfig, Reply, rules, view};
 
     #[test]
     fn a_parked_run_holds_no_worker_and_goes_on_with_the_same_attempt() {
@@ -108,6 +108,21 @@ mod tests {
         assert_eq!((again[0].seq, again[0].attempt, again[0].max_attempts, again[0].token), (seq, 1, 1, 2));
         assert_eq!(said(&world, seq, "go"), "7");
         world.ack(seq).unwrap();
+    }
+
+    #[test]
+    fn the_wait_of_a_run_is_no_wait_for_a_worker() {
+        let mut world = World::new();
+        world.raise(rules::WOKEN_AT);
+        let seq = world.leased(|_| {});
+        world.park(seq, vec![signal("go", None)]).unwrap();
+        world.tick(86_400_000);
+        world.tell(seq, "go", "7");
+        let woken = world.at;
+        world.tick(5);
+        let queue = view::queue(&world.rows, &name("q")).unwrap();
+        assert_eq!(view::oldest_ready_at(&world.rows, &queue), Some(woken));
+        assert_eq!(world.leases(1).jobs[0].ready_at, woken);
     }
 
     #[test]

@@ -82,9 +82,15 @@ impl State<'_> {
         }
     }
 
+    /// The places of the tasks that depend on this one.
+    pub(super) fn dependents(&self, at: TaskRef) -> Vec<u32> {
+        let edges = self.keys_under(&table::of_workflow(tag::EDGE, at.workflow, &[at.task]), usize::MAX);
+        edges.iter().map(table::last_u32).collect()
+    }
+
     fn release_dependents(&mut self, at: TaskRef) {
-        for edge in self.keys_under(&table::of_workflow(tag::EDGE, at.workflow, &[at.task]), usize::MAX) {
-            let dependent = TaskRef::whole(at.workflow, table::last_u32(&edge));
+        for place in self.dependents(at) {
+            let dependent = TaskRef::whole(at.workflow, place);
             let mut task = self.task(dependent);
             task.missing = task.missing.saturating_sub(1);
             self.put_task(dependent, &task);

@@ -179,6 +179,10 @@ impl State<'_> {
         let items = self.task(at).items.is_some();
         let fires = |ms| at.item > 0 || spec.timeout_ms.is_none_or(|timeout_ms| ms <= timeout_ms);
         if matches!(spec.action, Action::Timer(ms) if fires(ms)) && !items {
+            if self.rules >= rules::COUNTED_DEPENDENTS && at.item == 0 {
+                // They are released after the tick has done its rows.
+                self.cleared += self.dependents(at).len();
+            }
             self.steps.push_back(Step::Ended(at, Ending::Passed(None)));
             return;
         }

@@ -29,15 +29,4 @@ impl State<'_> {
         self.txn.delete(&key);
         self.over.push(seq);
     }
-
-    /// Likewise with all workflows that are parts of it.
-    pub(super) fn unpack_tree(&mut self, seq: u64) {
-        self.unpack(seq);
-        let keys = self.keys_under(&table::by_seq(tag::TASK, seq), usize::MAX);
-        for at in keys.iter().filter_map(table::task_of) {
-            if let Some(child) = self.task(at).child {
-                self.unpack_tree(child);
-            }
-        }
-    }
 }

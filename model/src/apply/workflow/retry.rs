@@ -38,12 +38,29 @@ impl State<'_> {
         Ok(Reply::Workflow { seq, status: Status::Running })
     }
 
+    /// Makes rows again of a workflow, and of those of its parts that a retry may concern.
+    fn unpack_tree(&mut self, seq: u64) {
+        self.unpack(seq);
+        let keys = self.keys_under(&table::by_seq(tag::TASK, seq), usize::MAX);
+        for at in keys.iter().filter_map(table::task_of) {
+            if let Some(part) = self.part_to_retry(&self.task(at)) {
+                self.unpack_tree(part.seq);
+            }
+        }
+    }
+
+    /// Nothing runs in a part that succeeded, and it does not go on. Together these may have millions of rows.
+    fn part_to_retry(&self, task: &Task) -> Option<Workflow> {
+        let part = self.workflow(task.child?)?;
+        (self.rules < rules::SHALLOW_RETRIES || part.status != Status::Succeeded).then_some(part)
+    }
+
     fn still_runs(&self, workflow: &Workflow) -> bool {
         let still_runs = |at| {
             let task = self.task(at);
             // A task that was too late has ended, and its worker may not have heard of it.
             let job = task.job.and_then(|job| self.job(job));
-            let child = task.child.and_then(|child| self.workflow(child));
+            let child = self.part_to_retry(&task);
             // A run may still clean up then, and has no worker while it waits.
             let cleans_up = |job: &Job| self.rules >= rules::RUNS_AS_TASKS && !job.state.is_final();
             job.is_some_and(|job| job.state == JobState::Leased || cleans_up(&job))
@@ -124,8 +141,7 @@ impl State<'_> {
         let mut stands: Vec<bool> = (0..).zip(tasks).map(passed).collect();
         let mut again: Vec<u32> = (0..).zip(&stands).filter(|(_, stands)| !**stands).map(|(place, _)| place).collect();
         while let Some(place) = again.pop() {
-            for edge in self.keys_under(&table::of_workflow(tag::EDGE, seq, &[place]), usize::MAX) {
-                let dependent = table::last_u32(&edge);
+            for dependent in self.dependents(TaskRef::whole(seq, place)) {
                 if let Some(stands @ true) = stands.get_mut(dependent as usize) {
                     *stands = false;
                     again.push(dependent);

@@ -4,12 +4,14 @@
 //! jobs that wait for their time, ticks of schedules and leases that run out are in the due table; steps of workflows
 //! follow from the tasks that are under way. It is what is certain, or nearly so, and never all that will come.
 
+mod delayed;
 mod steps;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use self::delayed::Delayed;
 use crate::Time;
 use crate::id::Name;
 use crate::job::{Job, JobState};
@@ -68,7 +70,7 @@ impl Known {
     }
 }
 
-/// What is known of the next `slots` slots of `slot_ms` from `now`. At most `looks.0` due jobs and schedules are read,
+/// What is known of the next `slots` slots of `slot_ms` from `now`. At most `looks.0` due jobs and schedules are looked at,
 /// the nearest first, and `looks.1` tasks of workflows that are under way.
 pub fn known(rows: &impl Read, now: Time, (slot_ms, slots): (u64, u32), looks: (usize, usize)) -> Known {
     let slot_ms = slot_ms.max(1);
@@ -97,16 +99,27 @@ fn due_rows(rows: &impl Read, known: &mut Known, slots: &Slots, looks: usize) {
         let may_bring_jobs = kind == due::SCHEDULE || (kind == due::JOB && *value != Label::REMOVAL);
         left = left.saturating_sub(if may_bring_jobs { PASSED_A_LOOK } else { 1 });
         if may_bring_jobs && at < slots.end {
-            found.push((at, kind, what.to_vec()));
+            let peers = Label::read(rows, key, value).and_then(Label::peers);
+            found.push((at, kind, what.to_vec(), peers));
         }
         at < slots.end && left > 0
     });
     let mut ticks_left = TICKS_MAX;
-    for (at, kind, what) in found {
+    let mut delayed = Delayed::among(found.iter().filter(|(.., peers)| peers.is_some()).count());
+    for (at, kind, what, peers) in found {
         if kind == due::SCHEDULE {
             ticks(rows, known, slots, &what, &mut ticks_left);
-        } else if let Some(job) = what.last_chunk().and_then(|seq| row::job(rows, u64::from_be_bytes(*seq))) {
-            job_due(known, slots, at, job);
+            continue;
+        }
+        let Some(seq) = what.last_chunk().copied().map(u64::from_be_bytes) else { continue };
+        match peers {
+            Some(peers) => {
+                if let Some(queue) = delayed.queue(rows, peers.queue, seq, at) {
+                    known.add(slots, at, queue);
+                }
+            }
+            // It is leased, or its row is of rules without labels.
+            None => row::job(rows, seq).into_iter().for_each(|job| job_due(known, slots, at, job)),
         }
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 use crate::command::{Ack, Command, When};
 use crate::reply::{LeasedJob, Reply};
 use crate::schedule::{NewSchedule, Overlap};
-use crate::testing::{World, name, new_job, task};
+use crate::testing::{Watched, World, name, new_job, task};
 use crate::workflow::{NewTask, NewWorkflow};
 use crate::{Payload, QueueConfig, rules};
 
@@ -231,4 +231,37 @@ fn parts_of_one_workflow_are_one_and_looks_are_bounded() {
     assert_eq!(known_all.workflows, [(name("q"), 3), (name("next"), 3)].into());
     assert_eq!(known_all.running, 3);
     assert_eq!(known(&world.rows, world.at, SLOTS, (0, 0)).workflows, BTreeMap::new());
+}
+
+#[test]
+fn a_few_delayed_jobs_are_told_from_deadlines_by_all_rules() {
+    for mut world in World::by_all_rules() {
+        for n in 0..10 {
+            world.add(|job| job.run_at = Some(When::In(1_000 + n)));
+            world.add(|job| job.deadline = Some(When::In(1_000 + n)));
+        }
+        assert_eq!(world.coming("q"), [(0, 10)]);
+    }
+}
+
+#[test]
+fn of_many_delayed_jobs_and_deadlines_only_a_sample_is_read() {
+    let mut world = World::new();
+    world.raise(rules::LABELS);
+    world.check = false;
+    for n in 0..1_000 {
+        let soon = Some(When::In(1_000 + n));
+        world.add(|job| job.run_at = soon);
+        world.add(|job| (job.queue, job.deadline) = (name("late"), soon));
+        world.add(|job| {
+            job.queue = name("both");
+            *(if n % 2 == 0 { &mut job.run_at } else { &mut job.deadline }) = soon;
+        });
+    }
+    let rows = Watched::new(world.rows);
+    let coming = known(&rows, world.at, SLOTS, (5_000, 100)).coming;
+    let [delayed, late, both] = ["q", "late", "both"].map(|queue| coming.get(&(name(queue), 0)).copied());
+    assert_eq!((delayed, late), (Some(1_000), None));
+    assert!(both.is_some_and(|jobs| (300..700).contains(&jobs)), "{both:?}");
+    assert!(rows.read.borrow().iter().filter(|key| key.tag() == tag::JOB).count() < 2 * delayed::SAMPLE);
 }

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use bravo_cluster::protocol::{ColdName, HasColdChunks};
 use bravo_cluster::raft::group::Group;
 use bravo_common::telemetry::events::Chunks;
-use bravo_model::lifecycle::VersionId;
-use bravo_model::view;
+use bravo_model::{Key, view};
 use bravo_storage::blob;
 
 use super::Found;
@@ -19,24 +18,27 @@ const VERSIONS: usize = 250;
 /// Missing chunks are searched for so many times less often than hot ones.
 const RARER: u32 = 3;
 
-/// The chunks of the next versions that are in the tier; none after the last.
-fn next_page(group: &Group, after: &mut Option<VersionId>) -> Option<Vec<(ColdName, blob::Hash)>> {
-    let page = view::put_away(&*group.replica.state.read(), after.as_ref(), VERSIONS);
-    *after = Some(page.last()?.0);
-    let partition = group.replica.partition;
-    let chunks = page
-        .into_iter()
-        .flat_map(|(id, stay, hashes)| (0..).map(move |index| ColdName { partition, id, stay, index }).zip(hashes));
-    Some(chunks.collect())
+/// The chunks of a group that are in the tier. Each page is read when it is asked for, and may be empty.
+fn pages(group: &Group) -> impl Iterator<Item = Vec<(ColdName, blob::Hash)>> {
+    let (mut next, partition) = (Some(Key::LOWEST), group.replica.partition);
+    std::iter::from_fn(move || {
+        let page = view::put_away(&*group.replica.state.read(), &next?, VERSIONS);
+        next = page.next;
+        if page.versions.is_empty() && next.is_none() {
+            return None;
+        }
+        let chunks = |(id, stay, hashes)| (0..).map(move |index| ColdName { partition, id, stay, index }).zip(hashes);
+        Some(page.versions.into_iter().flat_map(chunks).collect())
+    })
 }
 
 impl Artifacts {
     /// Whether all voters of a group say that they have its chunks.
     pub(in crate::artifacts) async fn has_all_cold_copies(&self, group: &Group) -> bool {
-        let mut after = None;
-        while !self.tier.is_shared()
-            && let Some(page) = next_page(group, &mut after)
-        {
+        if self.tier.is_shared() {
+            return true;
+        }
+        for page in pages(group) {
             let names: Vec<ColdName> = page.into_iter().map(|(name, _)| name).collect();
             for names in names.chunks(PAGE) {
                 for node in group.voters() {
@@ -57,8 +59,7 @@ pub(super) async fn fetch_missing(artifacts: Arc<Artifacts>) {
     'rounds: loop {
         tokio::time::sleep(artifacts.pace.heal_every * RARER).await;
         for group in artifacts.cluster.job_groups().filter(|group| artifacts.keeps_chunks_of(group.replica.group)) {
-            let mut after = None;
-            while let Some(page) = next_page(group, &mut after) {
+            for page in pages(group) {
                 for (name, hash) in page {
                     // A failure ends the round, or a full folder would keep the network busy.
                     if !artifacts.tier.has(&name).await && !heal_one(&artifacts, name, hash).await {
@@ -76,12 +77,12 @@ pub(super) async fn scrub(artifacts: Arc<Artifacts>) {
     loop {
         tokio::time::sleep(artifacts.pace.scrub_every).await;
         for group in artifacts.cluster.job_groups().filter(|group| artifacts.keeps_chunks_of(group.replica.group)) {
-            let mut after = None;
-            while let Some(page) = next_page(group, &mut after) {
+            for page in pages(group) {
                 for (name, hash) in page {
                     heal_one(&artifacts, name, hash).await;
                     tokio::time::sleep(artifacts.pace.scrub_pause).await;
                 }
+                tokio::time::sleep(PAGE_PAUSE).await;
             }
         }
     }

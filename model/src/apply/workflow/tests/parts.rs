@@ -1,7 +1,9 @@
 //! Sub-workflows whose templates say what they make of what expressions gave.
 
 use super::*;
-use crate::command::PreparedInput;
+use crate::command::{Entry, Envelope, PreparedInput};
+use crate::rules;
+use crate::testing::Watched;
 use crate::workflow::TemplateRef;
 
 /// A task that starts a template with what expressions give, and undoes nothing.
@@ -109,4 +111,24 @@ fn items_of_a_list_wait_for_their_template_each_for_itself() {
     assert_eq!(world.prepare(&Ok(None)), [r#"{"n":30}"#]);
     world.work();
     assert_eq!(world.status(seq), Status::Succeeded);
+}
+
+#[test]
+fn a_retry_reads_no_rows_of_parts_that_succeeded() {
+    for (rules, is_read) in [(rules::SHALLOW_RETRIES - 1, true), (rules::SHALLOW_RETRIES, false)] {
+        let mut world = World::new();
+        world.raise(rules);
+        let seq = world.start(new(vec![part("good", &[], "1"), part("bad", &["good"], "2")]));
+        let good = world.task_view(seq, "good").task.child.expect("it has begun");
+        let job = world.ids().remove(0).0;
+        world.done(&job, "1");
+        let job = world.ids().remove(0).0;
+        world.dead(&job);
+        let mut rows = Watched::new(world.rows.clone());
+        let commands = vec![Envelope::plain(Command::RetryWorkflow(seq)).encode()];
+        crate::apply(&mut rows, 1, &Entry { at: world.at, commands });
+        assert_eq!(rows.read.borrow().contains(&table::by_seq(tag::PACKED, good)), is_read);
+        world.ask(Command::RetryWorkflow(seq));
+        assert_eq!((world.work(), world.status(seq)), (vec!["show".to_owned()], Status::Succeeded));
+    }
 }

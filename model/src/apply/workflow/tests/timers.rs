@@ -1,6 +1,7 @@
 //! Timers, timeouts and deadlines.
 
 use super::*;
+use crate::rules;
 
 #[test]
 fn a_timer_that_is_longer_than_its_task_may_take_fails_it() {
@@ -70,4 +71,21 @@ fn a_workflow_that_is_too_late_fails() {
     let workflow = view::workflow(&world.rows, seq).expect("there");
     assert_eq!((workflow.status, workflow.error.as_deref()), (Status::Failed, Some("deadline_exceeded")));
     assert!(world.ids().is_empty());
+}
+
+#[test]
+fn a_tick_ends_fewer_timers_where_many_tasks_wait_for_each() {
+    for (rules, at_once) in [(rules::COUNTED_DEPENDENTS - 1, 30), (rules::COUNTED_DEPENDENTS, 20)] {
+        let mut world = World::new();
+        world.raise(rules);
+        world.check = false;
+        for _ in 0..30 {
+            let timer = with(task("wait", &[]), |task| task.action = Action::Timer(100));
+            world.start(new((0..200).map(|n| task(&format!("t{n}"), &["wait"])).chain([timer]).collect()));
+        }
+        world.at += 100;
+        assert!(matches!(world.ask(Command::Tick), Reply::Swept { done, .. } if done == at_once));
+        world.tick(0);
+        assert_eq!(view::queue(&world.rows, &name("q")).expect("it is there").count(JobState::Ready), 6_000);
+    }
 }
