@@ -7,10 +7,11 @@ import argparse
 import json
 import time
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from urllib.error import HTTPError
 
-from at_once import observe, sweep
+from at_once import count, observe, sweep
 from calls import fill, idle_ms
 from cluster import QUEUE, Cluster
 from kinds import BATCH, DAY_MS, KINDS, PROJECTS, Json, Kind, add, post, scattered
@@ -127,7 +128,29 @@ def delays(cluster: Cluster, jobs: int) -> None:
     at_rest(cluster, f"{jobs} jobs are due within a day")
 
 
-CASES = {case.__name__: case for case in (key, slots, tenants, hosts, deadlines, journals, queues, delays)}
+def tree(cluster: Cluster, jobs: int) -> None:
+    """One workflow, whose sub-workflows have all the jobs."""
+
+    def each(items: int, task: Json) -> list[Json]:
+        return [{"id": "each", "foreach": f"range({items})", "max_parallel": items, **task}]
+
+    def change(verb: str, state: str) -> None:
+        post(cluster, f"workflows/{whole}/{verb}", {})
+        until_all(state)
+
+    def until_all(state: str) -> None:
+        while count(cluster, state) < jobs:
+            time.sleep(0.5)
+
+    cluster.put_queue(NEIGHBOUR)
+    tasks = each(jobs // BATCH, {"workflow": {"tasks": each(BATCH, {"queue": QUEUE})}})
+    whole = post(cluster, "workflows", {"name": "tree", "tasks": tasks})["id"]
+    observe(cluster, NEIGHBOUR, f"{jobs} tasks begin", partial(until_all, "ready"))
+    for verb, state in (("pause", "blocked"), ("resume", "ready"), ("cancel", "cancelled")):
+        observe(cluster, NEIGHBOUR, verb, partial(change, verb, state))
+
+
+CASES = {case.__name__: case for case in (key, slots, tenants, hosts, deadlines, journals, queues, delays, tree)}
 
 
 def main() -> None:

@@ -1,12 +1,14 @@
 //! What one job costs in the state machine: enqueue, lease and ack in batches of 64 over an ordered map, a tick, a list,
-//! leases that pass a backlog, and admission's look at lanes.
+//! leases that pass a backlog, admission's look at lanes, and the cancel of a tree of workflows.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::hint::black_box;
 
 use bravo_benches::{enqueue, job, name};
 use bravo_model::command::{Ack, Lease, ListFilter, NewJob, QueueDefinition, When};
 use bravo_model::rules::{self, Rules};
+use bravo_model::workflow::{Action, NewTask, NewWorkflow, Plan};
 use bravo_model::{Command, Entry, Envelope, Key, QueueConfig, Reply, Value, apply, limits, row, view};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 
@@ -248,5 +250,49 @@ fn lanes(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(all, benches, ticks, delays, marks, passing, chains, chains_of_lanes, lanes);
+/// A workflow with so many sub-workflows, each of which has a thousand waiting jobs.
+fn tree(rules: u32, parts: u32) -> Rows {
+    let each = |items: u32, action| {
+        let task = NewTask {
+            id: name("each"),
+            depends_on: Vec::new(),
+            action,
+            input: "null".into(),
+            when: None,
+            foreach: Some(format!("range({items})")),
+            max_parallel: Some(items),
+            timeout_ms: None,
+            compensate: None,
+        };
+        Plan { tasks: vec![task], on_failure: None }
+    };
+    let plan = each(1_000, Action::Job { queue: name("bench"), max_attempts: None, priority: 4 });
+    let plan = each(parts, Action::Workflow { template: None, plan, deadline_ms: None, defaults: "".into() });
+    let (name, project, input) = (String::new(), name("p"), "null".into());
+    let new = NewWorkflow { name, project, template: None, input, deadline: None, retention_ms: 60_000, plan };
+    let mut rows = Rows::new();
+    one(&mut rows, 1_000, Command::Raise(Rules::of_number(rules)));
+    one(&mut rows, 1_000, Command::StartWorkflow(Box::new(new)));
+    while view::next_due(&rows).is_some_and(|due| due <= 1_000) {
+        one(&mut rows, 1_000, Command::Tick);
+    }
+    rows
+}
+
+/// The command that cancels a tree, for which all others of the partition wait.
+fn trees(c: &mut Criterion) {
+    let mut group = c.benchmark_group("trees");
+    group.sample_size(10);
+    for (parts, rules) in [40, 200].into_iter().flat_map(|n| [(n, rules::LAGGING_PARTS - 1), (n, rules::LAGGING_PARTS)])
+    {
+        let rows = LazyCell::new(|| tree(rules, parts));
+        group.bench_function(format!("cancel {parts},000 tasks, rules {rules}"), |b| {
+            let cancel = |rows: &mut Rows| one(rows, 2_000, Command::CancelWorkflow(1));
+            b.iter_batched_ref(|| Rows::clone(&rows), cancel, BatchSize::PerIteration);
+        });
+    }
+    group.finish();
+}
+
+criterion_group!(all, benches, ticks, delays, marks, passing, chains, chains_of_lanes, lanes, trees);
 criterion_main!(all);

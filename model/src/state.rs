@@ -74,6 +74,8 @@ pub(crate) struct State<'a> {
     pub(crate) spent: u64,
     /// Rows of runs and workflows that the present command has removed, and what it has stopped or released, counted in such rows.
     pub(crate) cleared: usize,
+    /// Tasks and items of the workflows that the present command has paused, resumed, stopped, or looked at for a retry.
+    pub(crate) reached: u32,
     /// Parked jobs that the present command has let back, beyond the first one each time.
     pub(crate) returns: u32,
     /// What the present command has parsed for expressions.
@@ -142,6 +144,7 @@ impl<'a> State<'a> {
             made: 0,
             spent: 0,
             cleared: 0,
+            reached: 0,
             returns: 0,
             parsed: Parsed::default(),
             over: Vec::new(),

@@ -77,6 +77,8 @@
 //! | 74 WORKFLOW_METADATA | wf | JSON text | as the workflow, if it has any |
 //! | 75 WORKFLOW_ATTRIBUTE | h16(name, value) wf | - | as its metadata |
 //! | 76 APPROVAL | 0(u64) wf task, and half of h16(project) wf task | - | as an approval's row of WAITS, from FIRST_APPROVAL on |
+//! | 77 LAGGING | wf | - | until the sub-workflow is paused, resumed or stopped as the one above was; from rules 21 on |
+//! | 30 DUE | time 0c | - | while LAGGING has rows |
 //! | 0e FIRST_APPROVAL | - | `u64` the first workflow that was made by rules 16 | for ever |
 //! | 50 NODE | id | [`crate::command::NodeRecord`] | meta group; until deleted |
 //! | 51 CLUSTER | - | its number | meta group; for ever |
@@ -274,6 +276,7 @@ pub mod tag {
     pub const WORKFLOW_METADATA: u8 = 0x74;
     pub const WORKFLOW_ATTRIBUTE: u8 = 0x75;
     pub const APPROVAL: u8 = 0x76;
+    pub const LAGGING: u8 = 0x77;
     pub const ARTIFACT: u8 = 0x80;
     pub const ARTIFACT_VERSION: u8 = 0x81;
     pub const ARTIFACT_LIST: u8 = 0x82;
@@ -333,6 +336,7 @@ pub mod due {
     pub const REVIEW: u8 = 9;
     pub const WAITS: u8 = 10;
     pub const CHILDREN: u8 = 11;
+    pub const LAGGING: u8 = 12;
 }
 
 /// The hash of one string, or of a project and a key.

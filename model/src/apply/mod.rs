@@ -117,7 +117,7 @@ impl State<'_> {
         }
         let mut effects = Vec::new();
         self.scope = envelope.scope;
-        (self.made, self.spent, self.cleared, self.returns) = (0, 0, 0, 0);
+        (self.made, self.spent, self.cleared, self.reached, self.returns) = (0, 0, 0, 0, 0);
         let reply = self.run(envelope.command, &mut effects).unwrap_or_else(Reply::Refused);
         self.scope = None;
         let reply = self.settle(reply);

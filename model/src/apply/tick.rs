@@ -108,6 +108,7 @@ impl State<'_> {
             due::REVIEW => return self.review_due(what.try_into().ok()?),
             due::WAITS => return self.waits_due(u64::from_be_bytes(what.try_into().ok()?), at),
             due::CHILDREN => return self.children_due(u64::from_be_bytes(what.try_into().ok()?)),
+            due::LAGGING => self.lagging_due(),
             due::KEPT => self.expire_kept(what.try_into().ok()?, at),
             _ => {}
         }

@@ -37,7 +37,7 @@ pub struct Violation {
 type Invariant = (&'static str, fn(&Census) -> Vec<String>);
 
 /// Every invariant.
-const ALL: [Invariant; 39] = [
+const ALL: [Invariant; 40] = [
     ("rows_decode", jobs::rows_decode),
     ("one_place_per_job", jobs::one_place_per_job),
     ("index_rows_follow_from_jobs", jobs::index_rows_follow_from_jobs),
@@ -69,6 +69,7 @@ const ALL: [Invariant; 39] = [
     ("task_times_have_due", workflows::task_times_have_due),
     ("no_orphans_of_workflows", workflows::no_orphans_of_workflows),
     ("approvals_are_indexed", workflows::approvals_are_indexed),
+    ("parts_follow", workflows::parts_follow),
     ("packed_are_over", workflows::packed_are_over),
     ("artifacts_match", artifacts::artifacts_match),
     ("chunks_are_counted", artifacts::chunks_are_counted),

@@ -203,6 +203,24 @@ pub(super) fn no_orphans_of_workflows(census: &Census) -> Vec<String> {
     wrong
 }
 
+/// No part goes on below a workflow that was stopped, unless it lags, and then a tick will come for it.
+pub(super) fn parts_follow(census: &Census) -> Vec<String> {
+    let workflows = workflows(census);
+    let lagging: BTreeSet<u64> = census.keys(tag::LAGGING).iter().map(table::last_u64).collect();
+    let is_forward = |workflow: &Workflow| workflow.phase == Phase::Forward && !workflow.status.is_final();
+    let is_left = |part: &&Workflow| {
+        let is_below_stopped = part.parent.is_some_and(|at| !workflows.get(&at.workflow).is_some_and(is_forward));
+        is_forward(part) && is_below_stopped && !lagging.contains(&part.seq)
+    };
+    let mut wrong: Vec<String> =
+        workflows.values().filter(is_left).map(|part| format!("workflow {} goes on alone", part.seq)).collect();
+    let is_call = |key: &Key| table::split_due(key).is_some_and(|(_, kind, _)| kind == due::LAGGING);
+    if !lagging.is_empty() && !census.keys(tag::DUE).iter().any(is_call) {
+        wrong.push(format!("workflows {lagging:?} lag, and no tick will come for them"));
+    }
+    wrong
+}
+
 /// What is packed is over, nothing of it runs, and something was packed.
 pub(super) fn packed_are_over(census: &Census) -> Vec<String> {
     let workflows = workflows(census);

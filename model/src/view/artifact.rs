@@ -196,6 +196,11 @@ pub fn put_away(rows: &impl Read, from: &Key, limit: usize) -> PutAway {
     PutAway { versions: found.into_iter().filter_map(whole).collect(), next }
 }
 
+/// Where a page begins with the artifacts whose hashes have this first byte.
+pub fn put_away_from(first: u8) -> Key {
+    table::key(tag::LIFE, &[&[first]])
+}
+
 /// Where a version's chunks are, and are to be; none if it is not there any more.
 pub fn stays(rows: &impl Read, id: &VersionId) -> Option<Stays> {
     let of: ArtifactVersion = row::read(rows, &table::artifact_version(&id.artifact, id.version))?;

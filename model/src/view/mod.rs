@@ -42,7 +42,7 @@ pub use ages::{Ages, oldest_ready_at};
 pub use approvals::{Approval, approvals};
 pub use artifact::{
     Found, PutAway, artifact, artifacts, chunks, coded, each_version, is_referred, is_whole, lifecycle, lifecycles,
-    moves, put_away, shard_refs, stays,
+    moves, put_away, put_away_from, shard_refs, stays,
 };
 pub use known::{Coming, Known, known};
 pub use lanes::{LaneLoad, QueueLanes, lane_number, lanes, lanes_at, lanes_from};

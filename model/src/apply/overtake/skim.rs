@@ -59,7 +59,7 @@ impl Sight {
 
 /// Rows of other kinds only remove things.
 pub(super) fn may_be_awaited(kind: u8) -> bool {
-    matches!(kind, due::JOB | due::WORKFLOW | due::TASK | due::SCHEDULE | due::WAITS | due::CHILDREN)
+    matches!(kind, due::JOB | due::WORKFLOW | due::TASK | due::SCHEDULE | due::WAITS | due::CHILDREN | due::LAGGING)
 }
 
 impl State<'_> {

@@ -34,6 +34,9 @@ impl State<'_> {
             self.put_task(at, &task);
             return self.mark(table::of_task(tag::HELD, at));
         }
+        if self.waits_for_its_part(at, &task) {
+            return;
+        }
         let Some(spec) = self.spec(at) else { return };
         let ending = match self.try_begin(at, &spec, task) {
             Ok(true) => return,

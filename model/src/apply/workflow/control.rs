@@ -27,6 +27,7 @@ impl State<'_> {
         if let Some(workflow) = self.workflow(seq)
             && !workflow.status.is_final()
         {
+            self.reach(&workflow);
             self.close_workflow(workflow, Status::Cancelled);
             self.stop_all(seq);
         }
@@ -34,6 +35,7 @@ impl State<'_> {
 
     /// Pause: what runs goes on, nothing new begins; sub-workflows likewise.
     pub(in crate::apply) fn pause_workflow(&mut self, seq: u64, paused: bool) -> Answer {
+        self.catch_up(&self.workflow_asked(seq)?);
         let workflow = self.workflow_asked(seq)?;
         if workflow.status.is_final() || workflow.phase != Phase::Forward {
             return Err(is_already(&workflow));
@@ -62,9 +64,12 @@ impl State<'_> {
         self.put_workflow(&workflow);
         let kind = if paused { EventKind::WorkflowPaused } else { EventKind::WorkflowResumed };
         self.event(seq, kind, None, None);
+        self.reach(&workflow);
         for key in self.keys_under(&table::by_seq(tag::RUNNING, seq), usize::MAX) {
             let Some(task) = table::task_of(&key).map(|at| self.task(at)) else { continue };
-            if let Some(child) = task.child.and_then(|child| self.workflow(child)) {
+            if let Some(part) = task.child.filter(|_| self.has_reached_enough()) {
+                self.let_lag(part);
+            } else if let Some(child) = task.child.and_then(|child| self.workflow(child)) {
                 self.switch_workflow(child, paused);
             }
             if let Some(job) = task.job.and_then(|job| self.job(job)) {

@@ -173,6 +173,7 @@ impl State<'_> {
         let seq = workflow.seq;
         workflow.error = Some(error);
         workflow.failed_task = task;
+        self.reach(&workflow);
         if self.ends_in_order(&workflow) {
             workflow.phase = Phase::Ending;
             self.set_status(&mut workflow, Status::Running);
@@ -280,9 +281,11 @@ impl State<'_> {
 
     /// Stops all that is under way. As by any cancel, a worker is asked and a run may clean up; the rest ends at once.
     pub(super) fn stop_all(&mut self, seq: u64) {
-        for key in self.keys_under(&table::by_seq(tag::RUNNING, seq), usize::MAX) {
-            if let Some(at) = table::task_of(&key) {
-                self.stop(at);
+        for at in self.keys_under(&table::by_seq(tag::RUNNING, seq), usize::MAX).iter().filter_map(table::task_of) {
+            // The task of a part that lags is still under way, so this workflow is neither packed nor retried.
+            match self.has_reached_enough().then(|| self.task(at).child).flatten() {
+                Some(part) => self.let_lag(part),
+                None => self.stop(at),
             }
         }
     }
@@ -298,18 +301,22 @@ impl State<'_> {
                 _ => {}
             }
         } else if let Some(child) = task.child {
-            match self.workflow(child) {
-                // Of a workflow that fails, what was done in its parts is undone too, and nothing is while somebody still works
-                // in one. One that is cancelled leaves it.
-                Some(part)
-                    if self.phase(at.workflow) == Some(Phase::Ending) && (part.cleans_up() || self.is_busy(&part)) =>
-                {
-                    self.fail_workflow(part, None, "the workflow above it failed".into());
-                }
-                _ => self.stop_workflow(child),
-            }
+            self.stop_part(at, child);
         } else {
             self.steps.push_back(Step::Ended(at, Ending::Cancelled));
+        }
+    }
+
+    /// Of a workflow that fails, what was done in its parts is undone too, and nothing is while somebody still works in one.
+    /// One that is cancelled leaves it.
+    pub(super) fn stop_part(&mut self, at: TaskRef, seq: u64) {
+        match self.workflow(seq) {
+            Some(part)
+                if self.phase(at.workflow) == Some(Phase::Ending) && (part.cleans_up() || self.is_busy(&part)) =>
+            {
+                self.fail_workflow(part, None, "the workflow above it failed".into());
+            }
+            _ => self.stop_workflow(seq),
         }
     }
 

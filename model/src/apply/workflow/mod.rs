@@ -14,6 +14,7 @@ mod add;
 mod begin;
 mod control;
 mod end;
+mod follow;
 mod pack;
 mod part;
 mod remove;

@@ -2,6 +2,7 @@
 
 use super::Step;
 use super::control::{has_room, is_already};
+use super::start::TASK_ROWS_BYTES;
 use crate::apply::Answer;
 use crate::code::{Code, Refusal};
 use crate::id::Name;
@@ -11,6 +12,9 @@ use crate::rules;
 use crate::state::State;
 use crate::table::{self, tag};
 use crate::workflow::{EventKind, Items, Phase, Status, Task, TaskRef, TaskState, Workflow};
+
+/// When it is worth looking again whether workers have let go.
+const LOOK_AGAIN_MS: u64 = 1_000;
 
 impl State<'_> {
     pub(in crate::apply) fn retry_workflow(&mut self, seq: u64, from: Option<&Name>) -> Answer {
@@ -27,26 +31,14 @@ impl State<'_> {
             return Err(Refusal::new(Code::Conflict, format!("it is a part of workflow {id}: retry that one")));
         }
         has_room(&workflow)?;
-        self.unpack_tree(seq);
-        if self.still_runs(&workflow) {
+        if self.still_runs(&workflow) || (self.has_reached_enough() && self.first_lagging().is_some()) {
             let detail = "workers still hold jobs of it and were asked to stop";
-            return Err(Refusal::retry_after(Code::Conflict, detail, 1_000));
+            return Err(Refusal::retry_after(Code::Conflict, detail, LOOK_AGAIN_MS));
         }
         let no_task = |task: &Name| Refusal::new(Code::InvalidArgument, format!("from: there is no task {task}"));
         let from = from.map(|task| self.task_named(seq, task.as_str()).ok_or_else(|| no_task(task))).transpose()?;
         self.go_on(seq, from);
         Ok(Reply::Workflow { seq, status: Status::Running })
-    }
-
-    /// Makes rows again of a workflow, and of those of its parts that a retry may concern.
-    fn unpack_tree(&mut self, seq: u64) {
-        self.unpack(seq);
-        let keys = self.keys_under(&table::by_seq(tag::TASK, seq), usize::MAX);
-        for at in keys.iter().filter_map(table::task_of) {
-            if let Some(part) = self.part_to_retry(&self.task(at)) {
-                self.unpack_tree(part.seq);
-            }
-        }
     }
 
     /// Nothing runs in a part that succeeded, and it does not go on. Together these may have millions of rows.
@@ -55,19 +47,36 @@ impl State<'_> {
         (self.rules < rules::SHALLOW_RETRIES || part.status != Status::Succeeded).then_some(part)
     }
 
-    fn still_runs(&self, workflow: &Workflow) -> bool {
-        let still_runs = |at| {
+    /// Whether something runs in a workflow or in its parts, as far as the command reaches. It unpacks what it looks at.
+    fn still_runs(&mut self, workflow: &Workflow) -> bool {
+        if workflow.running > 0 {
+            return true;
+        }
+        self.unpack(workflow.seq);
+        self.reach(workflow);
+        if self.rules >= rules::LAGGING_PARTS {
+            self.made += workflow.parts as usize * TASK_ROWS_BYTES;
+        }
+        let tasks = self.keys_under(&table::by_seq(tag::TASK, workflow.seq), usize::MAX);
+        tasks.iter().filter_map(table::task_of).any(|at| {
             let task = self.task(at);
             // A task that was too late has ended, and its worker may not have heard of it.
             let job = task.job.and_then(|job| self.job(job));
-            let child = self.part_to_retry(&task);
             // A run may still clean up then, and has no worker while it waits.
             let cleans_up = |job: &Job| self.rules >= rules::RUNS_AS_TASKS && !job.state.is_final();
             job.is_some_and(|job| job.state == JobState::Leased || cleans_up(&job))
-                || child.is_some_and(|child| self.still_runs(&child))
-        };
-        let tasks = || self.keys_under(&table::by_seq(tag::TASK, workflow.seq), usize::MAX);
-        workflow.running > 0 || tasks().iter().filter_map(table::task_of).any(still_runs)
+                || (!self.has_reached_enough() && self.part_to_retry(&task).is_some_and(|part| self.still_runs(&part)))
+        })
+    }
+
+    /// Whether a task begins later, since something still runs in its part: the retry did not reach that far.
+    pub(super) fn waits_for_its_part(&mut self, at: TaskRef, task: &Task) -> bool {
+        let part = self.part_to_retry(task).filter(|_| self.rules >= rules::LAGGING_PARTS);
+        let waits = part.is_some_and(|part| self.without_parts(|state| state.still_runs(&part)));
+        if waits {
+            self.set_task_timer(self.now().saturating_add(LOOK_AGAIN_MS), at);
+        }
+        waits
     }
 
     /// Puts back what did not succeed, and the task at a place whatever became of it, and begins these; false if the workflow

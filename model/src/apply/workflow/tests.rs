@@ -8,6 +8,7 @@ mod rules3;
 mod rules9;
 mod signals;
 mod timers;
+mod trees;
 mod undo;
 
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 use super::*;
 
 /// A task that is a workflow of these tasks.
-fn part(id: &str, depends_on: &[&str], tasks: Vec<NewTask>) -> NewTask {
+pub(super) fn part(id: &str, depends_on: &[&str], tasks: Vec<NewTask>) -> NewTask {
     with(task(id, depends_on), |task| {
         let plan = Plan { tasks, on_failure: None };
         task.action = Action::Workflow { template: None, plan, deadline_ms: None, defaults: Bytes::new() };
