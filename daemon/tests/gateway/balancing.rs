@@ -265,6 +265,29 @@ async fn the_most_urgent_job_comes_first_in_whatever_partition_it_lies() {
 }
 
 #[tokio::test]
+async fn calls_that_do_not_wait_get_to_a_job_beside_the_backlog_of_another_partition() {
+    let (node, _) = own_node(|config| config.cluster.partitions = 2).await;
+    let partition = |id: &str| id.split('-').next().unwrap().to_owned();
+    let backlog = enqueue(node, json!({"jobs": vec![json!({"queue": "q"}); 1_000]})).await;
+    let mut keys = 0..;
+    let alone = loop {
+        let (key, job) = (keys.next().unwrap().to_string(), r#"{"queue": "q"}"#);
+        let answer = call_at(node, Method::POST, "/api/v1/jobs", &[("idempotency-key", &key)], job).await.ok();
+        let id = answer["jobs"][0]["id"].as_str().unwrap().to_owned();
+        if partition(&id) != partition(&backlog[0]) {
+            break id;
+        }
+    };
+    // Every eighth call is expected to.
+    for _ in 0..500 {
+        if lease(node, "q", json!({"worker_id": "w", "lease_ms": 600_000})).await.iter().any(|job| job["id"] == alone) {
+            return;
+        }
+    }
+    panic!("it waits for the whole backlog");
+}
+
+#[tokio::test]
 async fn an_urgent_job_for_other_workers_does_not_put_its_partition_first() {
     let (node, _) = own_node(|config| config.cluster.partitions = 2).await;
     let partition = |id: &str| id.split('-').next().unwrap().to_owned();

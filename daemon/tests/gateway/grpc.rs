@@ -1,6 +1,7 @@
 //! gRPC on the same port.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bravo_api::problem::refusal_of;
@@ -18,10 +19,14 @@ use tonic::transport::Channel;
 use tonic_health::pb::health_client::HealthClient;
 use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus};
 
-use crate::harness::{nodes, restarted_node};
+use crate::harness::{call_at, nodes, own_node, restarted_node};
 
 pub(crate) async fn channel(node: usize) -> Channel {
-    Channel::from_shared(format!("http://{}", nodes()[node])).unwrap().connect().await.unwrap()
+    channel_to(nodes()[node]).await
+}
+
+async fn channel_to(node: SocketAddr) -> Channel {
+    Channel::from_shared(format!("http://{node}")).unwrap().connect().await.unwrap()
 }
 
 fn job(queue: &str) -> proto::NewJob {
@@ -146,6 +151,10 @@ impl Worker {
     }
 
     pub(crate) async fn open_as(worker_id: &str, node: usize, queues: &[&str]) -> Self {
+        Self::on(channel(node).await, worker_id, queues).await
+    }
+
+    async fn on(channel: Channel, worker_id: &str, queues: &[&str]) -> Self {
         let (asks, receiver) = mpsc::channel(64);
         let hello = proto::Hello {
             worker_id: worker_id.into(),
@@ -154,7 +163,7 @@ impl Worker {
             ..Default::default()
         };
         asks.send(proto::WorkRequest { message: Some(Ask::Hello(hello)) }).await.unwrap();
-        let mut client = JobsClient::new(channel(node).await);
+        let mut client = JobsClient::new(channel);
         let answers = client.work(ReceiverStream::new(receiver)).await.unwrap().into_inner();
         Self { asks, answers }
     }
@@ -214,6 +223,39 @@ async fn a_worker_gets_as_many_jobs_as_it_granted_from_whatever_queue_has_them()
     assert!(worker.next(300).await.is_none(), "a job after stop");
     drop(worker.asks);
     assert!(worker.answers.message().await.unwrap().is_none());
+}
+
+#[tokio::test]
+async fn the_queues_of_a_worker_take_turns_while_each_has_a_backlog() {
+    // Its node has one thread, this one, as on a small machine.
+    let (node, _) = own_node(|_| {}).await;
+    let mut jobs = JobsClient::new(channel_to(node).await);
+    let backlogs = [vec![job("a"); 200], vec![job("b"); 200]].concat();
+    jobs.enqueue(proto::EnqueueRequest { jobs: backlogs, ..Default::default() }).await.unwrap();
+    let mut worker = Worker::on(channel_to(node).await, "w", &["a", "b"]).await;
+    let mut of_a = 0;
+    for _ in 0..60 {
+        worker.ask(Ask::Credit(proto::Credit { n: 1 })).await;
+        of_a += worker.jobs(1).await.iter().filter(|job| job.queue == "a").count();
+    }
+    assert!((10..=50).contains(&of_a), "{of_a}");
+}
+
+#[tokio::test]
+async fn a_worker_that_does_not_read_is_leased_a_bounded_number_of_bytes_and_the_rest_when_it_reads() {
+    let (node, _) = own_node(|_| {}).await;
+    let mut jobs = JobsClient::new(channel_to(node).await);
+    let payload = Some(proto::Payload { data: vec![0; 1_000_000].into(), json: false });
+    let large = proto::NewJob { payload, ..job("q") };
+    for _ in 0..40 {
+        jobs.enqueue(proto::EnqueueRequest { jobs: vec![large.clone(); 2], ..Default::default() }).await.unwrap();
+    }
+    let mut worker = Worker::on(channel_to(node).await, "w", &["q"]).await;
+    worker.ask(Ask::Credit(proto::Credit { n: 1_000 })).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let queue = call_at(node, http::Method::GET, "/api/v1/queues/q", &[], "").await.ok();
+    assert!(queue["leased"].as_u64().unwrap() < 60, "{queue}");
+    assert_eq!(worker.jobs(80).await.len(), 80);
 }
 
 #[tokio::test]

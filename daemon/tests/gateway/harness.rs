@@ -91,11 +91,14 @@ pub(crate) async fn own_services(config: &Config) -> (SocketAddr, Services) {
 
 /// The configuration of a node that is a cluster of its own.
 pub(crate) fn own_config() -> Config {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
     nodes();
-    let dir = scratch::folder();
-    let port = 29_100 + (std::process::id() % 25) as u16 * 120 + NEXT.fetch_add(1, Ordering::Relaxed) * 4;
-    dev::configs(&dir, 1, port).unwrap().remove(0)
+    dev::configs(&scratch::folder(), 1, own_ports(4)).unwrap().remove(0)
+}
+
+/// The first of so many ports that no other test has.
+fn own_ports(count: u16) -> u16 {
+    static NEXT: AtomicU16 = AtomicU16::new(0);
+    29_100 + (std::process::id() % 25) as u16 * 120 + NEXT.fetch_add(count, Ordering::Relaxed)
 }
 
 /// A node that is a cluster of its own and delivers to no private address.
@@ -176,12 +179,16 @@ pub(crate) async fn until_ready(nodes: &[SocketAddr]) {
 
 /// Another cluster of three nodes, which nobody has used: for one test alone.
 pub(crate) async fn empty_cluster() -> (Vec<SocketAddr>, Arc<Cluster>) {
+    cluster_with(|_| {}).await
+}
+
+/// The same, set up in a way of its own.
+pub(crate) async fn cluster_with(set: impl Fn(&mut Config)) -> (Vec<SocketAddr>, Arc<Cluster>) {
     nodes();
     let dir = scratch::folder();
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let port = base_port() + 2 + NEXT.fetch_add(1, Ordering::Relaxed) * 3;
     let (mut addresses, mut cluster) = (Vec::new(), None);
-    for config in dev::configs(&dir, 3, port).unwrap() {
+    for mut config in dev::configs(&dir, 3, own_ports(24)).unwrap() {
+        set(&mut config);
         let node = Node::start(&config).await.unwrap();
         cluster = Some(node.cluster.clone());
         addresses.push(open(node, &config, TELEMETRY.get().unwrap().clone()).await);

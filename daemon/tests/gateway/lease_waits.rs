@@ -57,6 +57,28 @@ async fn a_repetition_that_waits_beside_its_first_call_gets_the_same_job() {
 }
 
 #[tokio::test]
+async fn a_repetition_gets_the_same_job_after_a_wait_that_was_longer_than_a_call_may_take() {
+    let nodes = crate::harness::cluster_with(|config| config.limits.request_timeout_ms = 1_000).await.0;
+    let ask = json!({"wait_ms": 7_000, "lease_ms": 600_000}).to_string();
+    // One node leads the key's partition, and would not have to ask.
+    for round in 0..5 {
+        let path = format!("/api/v1/queues/long-{round}/lease");
+        let lease =
+            async |node| call_at(node, Method::POST, &path, &[("idempotency-key", "k")], ask.clone()).await.text;
+        let enqueue = async {
+            sleep(Duration::from_millis(500)).await;
+            call_at(nodes[0], Method::POST, "/api/v1/jobs", &[], json!({"queue": format!("long-{round}")}).to_string())
+                .await
+        };
+        let (a, b, c, _) = tokio::join!(lease(nodes[0]), lease(nodes[1]), lease(nodes[2]), enqueue);
+        if a.contains("lease_token") && a == b && a == c {
+            return;
+        }
+    }
+    panic!("one of the calls never heard of the job");
+}
+
+#[tokio::test]
 async fn a_job_that_is_kept_for_a_repetition_is_not_given_back_when_the_first_caller_leaves() {
     let ask = json!({"lease_ms": 600_000, "wait_ms": 2_000});
     for round in 0..60 {

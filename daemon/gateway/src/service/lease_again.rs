@@ -22,7 +22,7 @@ use super::wrong_reply;
 use crate::app::App;
 use crate::call::Call;
 
-/// Keeping what was leased may take this long, though the call's own time is over.
+/// Keeping or reading what was leased may take this long, though the call's own time is over.
 const KEEP_MAX: Duration = Duration::from_secs(2);
 /// Longest look at the key when a wait has brought nothing.
 const LOOK_MAX: Duration = Duration::from_millis(500);
@@ -49,9 +49,14 @@ impl<'a> Again<'a> {
         Some(Self { app, call, home, key: call.idempotency("", digest, "")? })
     }
 
+    /// For reads. A wait for jobs may have been longer than the time that a call has by default.
+    fn deadline(&self) -> Instant {
+        if self.call.timeout_given { self.call.deadline } else { self.call.deadline.max(Instant::now() + KEEP_MAX) }
+    }
+
     /// What the first call under the key was given, if there was one.
     pub(super) async fn first(&self) -> Result<Option<Vec<proto::LeasedJob>>, Refusal> {
-        match self.app.cluster.read(self.home, queries::Kept { key: self.key }, self.call.deadline).await? {
+        match self.app.cluster.read(self.home, queries::Kept { key: self.key }, self.deadline()).await? {
             None => Ok(None),
             Some(Reply::LeasesKept(leases)) => self.read(leases).await.map(Some),
             Some(Reply::Refused(refusal)) => Err(refusal),
@@ -103,7 +108,7 @@ impl<'a> Again<'a> {
     async fn read(&self, leases: Vec<KeptLease>) -> Result<Vec<proto::LeasedJob>, Refusal> {
         let jobs = leases.into_iter().map(async |lease: KeptLease| {
             let query = queries::Job { seq: lease.seq };
-            let found = self.app.cluster.read(partition_group(lease.partition), query, self.call.deadline).await?;
+            let found = self.app.cluster.read(partition_group(lease.partition), query, self.deadline()).await?;
             let Some(JobRead { job, payload: Some(payload), .. }) = found.map(|found| *found) else {
                 return Ok::<_, Refusal>(None);
             };
@@ -133,7 +138,7 @@ impl<'a> Again<'a> {
                 .is_some_and(|group| group.replica.rules() >= rules::RUNS)
             {
                 let query = queries::Journal { seq, after: 0 };
-                self.app.cluster.read(partition_group(partition), query, self.call.deadline).await?
+                self.app.cluster.read(partition_group(partition), query, self.deadline()).await?
             } else {
                 None
             };

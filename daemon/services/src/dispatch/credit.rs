@@ -7,12 +7,17 @@
 //! ```
 //!
 //! One worker's credit may stand in line at several queues; it is taken only when a partition is
-//! asked, so that it is never promised twice, and never stuck where there is nothing.
+//! asked, so that it is never promised twice, and never stuck where there is nothing. None is open while
+//! many bytes wait to be sent to the worker.
 
 use std::sync::Arc;
 
+use bravo_cluster::protocol::Delivery;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+
+/// Payload bytes that wait to be sent to a worker, from which on nothing more is asked for it.
+const UNSENT_BYTES_MAX: usize = 16 << 20;
 
 /// A worker's credit.
 #[derive(Debug, Default)]
@@ -28,11 +33,12 @@ struct State {
     closed: bool,
     /// It is for one answer.
     is_once: bool,
+    unsent_bytes: usize,
 }
 
 impl State {
     fn open(&self) -> u32 {
-        if self.is_once && self.asked > 0 { 0 } else { self.open }
+        if (self.is_once && self.asked > 0) || self.unsent_bytes >= UNSENT_BYTES_MAX { 0 } else { self.open }
     }
 }
 
@@ -84,6 +90,17 @@ impl Credit {
         self.changed.notified().await;
     }
 
+    /// These jobs wait to be sent.
+    pub(super) fn waits(&self, delivery: &Delivery) {
+        self.state.lock().unsent_bytes += bytes_of(delivery);
+    }
+
+    /// They are next to be sent.
+    pub fn sends(&self, delivery: &Delivery) {
+        let mut state = self.state.lock();
+        state.unsent_bytes = state.unsent_bytes.saturating_sub(bytes_of(delivery));
+    }
+
     /// Takes up to `max` for an ask.
     pub(super) fn take(&self, max: u32) -> u32 {
         let mut state = self.state.lock();
@@ -115,6 +132,10 @@ impl Credit {
         drop(state);
         self.changed.notify_one();
     }
+}
+
+fn bytes_of(delivery: &Delivery) -> usize {
+    delivery.jobs.iter().map(|(_, payload)| payload.bytes.len()).sum()
 }
 
 #[cfg(test)]

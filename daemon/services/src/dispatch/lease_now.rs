@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::card::Card;
 use super::priorities::{Ask, ByPriority, before_limits, top};
-use super::rank::Rank;
+use super::rank::{OLDEST_EVERY, Rank};
 use super::shares::{self, Shares};
 use super::undelivered::Undelivered;
 use super::{Dispatch, Profile};
@@ -56,7 +56,7 @@ impl Dispatch {
             let gate = self.balance.gate(&self.cluster, &lease.queue);
             let allowed = card.quota.take(lease.max);
             let through = gate.as_ref().map_or(allowed, |gate| gate.take(allowed));
-            card.quota.put_back(allowed - through);
+            card.quota.settle(allowed - through, 0);
             if through == 0 {
                 return Ok(Undelivered::new(self));
             }
@@ -66,10 +66,9 @@ impl Dispatch {
             tokio::spawn(async move {
                 let leased = this.ask_in_turn(lease, skip).await;
                 let used = leased.as_ref().map_or(0, |leased| u32::try_from(leased.len()).unwrap_or(u32::MAX));
-                let unused = through.saturating_sub(used);
-                card.quota.put_back(unused);
+                card.quota.settle(through, used);
                 if let Some(gate) = gate {
-                    gate.put_back(unused);
+                    gate.settle(through, used);
                 }
                 let _ = sender.send(leased);
             });
@@ -122,9 +121,15 @@ impl Dispatch {
         }
         let stock = answers.into_iter().filter_map(|(partition, answer)| Some((partition, answer.ok()?)));
         let shares = shares.lock();
+        // Nothing is remembered from call to call, so chance says which partition has waited longest.
+        let is_oldest_due = rand::random_range(0..OLDEST_EVERY) == 0;
+        let rank = |partition, ready| Rank {
+            age: if is_oldest_due { rand::random() } else { 0 },
+            ..Rank::of(cluster, &shares, partition, ready)
+        };
         let mut stock: Vec<(Rank, u16)> = stock
             .filter(|(_, ready)| *ready > 0)
-            .map(|(partition, ready)| (Rank::of(cluster, &shares, partition, ready), partition))
+            .map(|(partition, ready)| (rank(partition, ready), partition))
             .collect();
         stock.sort_unstable_by_key(|(rank, _)| Reverse(*rank));
         Ok(stock.into_iter().map(|(_, partition)| partition).collect())

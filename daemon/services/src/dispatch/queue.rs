@@ -25,7 +25,7 @@ use super::bunch::Flow;
 use super::choice::{Draws, choose};
 use super::priorities::ByPriority;
 use super::quota::Quota;
-use super::rank::{Rank, next_priority};
+use super::rank::{OLDEST_EVERY, Rank, next_priority};
 use super::rendezvous::{Slots, stable};
 use super::shares::{self, Shares};
 use super::shelf::{Shelf, Stock, UnderWay};
@@ -34,8 +34,6 @@ use super::{Dispatch, Profile};
 
 /// Hungry partitions are asked again after this long, in case a message was lost.
 pub(crate) const SAFETY_ROUND: Duration = Duration::from_secs(1);
-/// Of so many asks, one goes to the partition that was asked longest ago; the others stay at this node if they can.
-const OLDEST_EVERY: u64 = 4;
 /// Jobs of one ask.
 const ASK_JOBS_MAX: u32 = limits::LEASE_JOBS_MAX;
 /// Waiters that are drawn, before each choice, to see whether they wait for nothing.
@@ -343,7 +341,7 @@ impl QueueDispatch {
         let taken = waiter.credit.take(wanted);
         let allowed = waiter.card.quota.take(taken);
         let through = gate.map_or(allowed, |gate| gate.take(allowed));
-        waiter.card.quota.put_back(allowed - through);
+        waiter.card.quota.settle(allowed - through, 0);
         if through < taken {
             waiter.credit.put_back(taken - through);
         }
@@ -396,14 +394,15 @@ impl QueueDispatch {
                 let delivery = asked.answer.filter(|delivery| !delivery.jobs.is_empty());
                 let used = delivery.as_ref().map_or(0, |delivery| delivery.jobs.len() as u32);
                 state.flow.gave(used, now);
-                let (credit, unused) = (waiter.credit.clone(), reserved.saturating_sub(used));
-                waiter.card.quota.put_back(unused);
+                let credit = waiter.credit.clone();
+                waiter.card.quota.settle(reserved, used);
                 if let Some(gate) = &asked.gate {
-                    gate.put_back(unused);
+                    gate.settle(reserved, used);
                 }
                 match (delivery, waiter.sink) {
                     (Some(delivery), Sink::Once(sender)) => gone = sender.send(delivery).err(),
                     (Some(delivery), Sink::Stream(sender, _)) => {
+                        credit.waits(&delivery);
                         gone = sender.try_send(delivery).err().map(TrySendError::into_inner);
                     }
                     // It waits on, unless its time was over meanwhile.

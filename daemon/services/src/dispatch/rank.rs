@@ -10,6 +10,9 @@ use bravo_model::{limits, view};
 
 use super::shares::Shares;
 
+/// Of so many asks, one goes to the partition that was asked longest ago; the others stay at this node if they can.
+pub(super) const OLDEST_EVERY: u64 = 4;
+
 /// What speaks for asking a partition, the weightiest first: the greatest is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {

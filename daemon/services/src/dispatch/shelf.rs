@@ -103,12 +103,14 @@ impl Shelf {
             return;
         };
         let kept = Slots { any: answer.kept, alike: answer.kept_alike };
+        let is_overtaken = ask.notices_before != self.notices;
         self.stock = match (answer.retry_in_ms.map(|ms| now + Duration::from_millis(ms)), self.stock) {
+            // A notice overtook this answer, and the leader does not repeat it.
+            (Some(_), stock @ Stock::Has(_)) if is_overtaken => stock,
             (Some(until), _) if kept != Slots::default() => Stock::Kept(kept, until),
             (Some(until), _) => Stock::Until(until),
             _ if answer.ready_left > 0 => Stock::Has(answer.ready_left),
-            // A notice may have overtaken this answer, and the leader does not repeat it.
-            (None, Stock::Has(_)) if ask.notices_before == self.notices => Stock::Hungry,
+            (None, Stock::Has(_)) if !is_overtaken => Stock::Hungry,
             (None, stock) => stock,
         };
     }
@@ -153,6 +155,19 @@ mod tests {
         let ask = shelf.ask(1);
         answer(&mut shelf, ask, 0);
         assert_eq!(shelf.stock, Stock::Hungry);
+    }
+
+    #[test]
+    fn a_notice_that_overtook_an_answer_counts_although_that_names_a_later_time() {
+        let (mut shelf, later) = (with(1), Delivery { retry_in_ms: Some(1_000), ..Delivery::default() });
+        for (is_overtaken, unclaimed) in [(true, Some(1)), (false, None)] {
+            let ask = shelf.ask(1);
+            if is_overtaken {
+                shelf.told(1);
+            }
+            shelf.answered(ask, Some(&later), Instant::now());
+            assert_eq!(shelf.unclaimed(), unclaimed);
+        }
     }
 
     #[test]

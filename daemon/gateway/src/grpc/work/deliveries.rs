@@ -6,8 +6,8 @@
 //!                            └──── sent ◄─────────┘──► the worker
 //! ```
 //!
-//! Only a window of the credit stands in line, so that a worker that does not read holds a bounded
-//! number of bytes here, however much it once granted.
+//! Only a window of the credit stands in line, and it is shut while many bytes wait. So a worker that does not read holds
+//! a bounded number of jobs and bytes here, however much it once granted.
 
 use bravo_api::convert::leases;
 use bravo_api::proto::{self, work_response::Message as Said};
@@ -18,9 +18,6 @@ use bravo_services::dispatch::{Sink, Undelivered, Waiter};
 
 use super::{End, Session, UNREAD_MAX, WINDOW_JOBS};
 use crate::service::lease;
-
-/// Payload bytes of the jobs that stand in line or are on their way, by the size of those that came lately.
-const WINDOW_BYTES: u64 = 16 << 20;
 
 impl Session {
     /// No more jobs; what is already leased for the worker still comes, then this is said.
@@ -55,17 +52,17 @@ impl Session {
 
     /// Moves credit from the reserve to the window, and waits at each queue where nobody waits for it.
     pub(super) fn stand_in_line(&mut self) {
-        let fit = WINDOW_BYTES.checked_div(self.job_bytes).unwrap_or(u64::MAX).clamp(8, WINDOW_JOBS.into());
-        let room = u32::try_from(fit).unwrap_or(WINDOW_JOBS).saturating_sub(self.exposed);
-        let more = self.reserve.min(room);
+        let more = self.reserve.min(WINDOW_JOBS.saturating_sub(self.exposed));
         self.reserve -= more;
         self.exposed += more;
         self.credit.grant(more);
         if self.credit.open() == 0 {
             return;
         }
+        let mut woken = 0;
         for (queue, in_line) in &self.lines {
             if in_line.step_in() {
+                woken += 1;
                 let waiter = Waiter {
                     card: self.card.clone(),
                     profile: self.profile.clone(),
@@ -76,6 +73,10 @@ impl Session {
                 };
                 self.app.dispatch.wait(queue, waiter);
             }
+        }
+        if woken > 1 {
+            // The line that runs first may take all the credit, and which one that is follows from their order.
+            self.lines.rotate_left(1);
         }
     }
 
@@ -95,8 +96,7 @@ impl Session {
 
     pub(super) async fn deliver(&mut self, delivery: Delivery) -> Result<(), End> {
         let jobs = u32::try_from(delivery.jobs.len()).unwrap_or(u32::MAX);
-        let bytes: usize = delivery.jobs.iter().map(|(_, payload)| payload.bytes.len()).sum();
-        self.job_bytes = (self.job_bytes + bytes as u64 / u64::from(jobs.max(1))) / 2;
+        self.credit.sends(&delivery);
         let leader = self.app.cluster.led_at(partition_group(delivery.partition));
         let mut leased = Undelivered::new(&self.app.dispatch);
         leased.add(delivery);

@@ -97,8 +97,6 @@ struct Session {
     deliveries: mpsc::Receiver<Delivery>,
     opened: OpenStream,
     batches: Batches,
-    /// Mean payload bytes of the jobs that came lately.
-    job_bytes: u64,
     in_flight: u32,
     /// What is to be said when no job can come any more.
     farewells: VecDeque<Said>,
@@ -135,7 +133,6 @@ impl Session {
             credit: Credit::new(0),
             sender,
             deliveries,
-            job_bytes: 0,
             farewells: VecDeque::new(),
         }
     }
