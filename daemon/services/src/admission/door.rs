@@ -62,12 +62,13 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Judges a job, and counts that it asked; whether the gate holds for it.
-    fn judge(&mut self, ask: Ask, now: Instant) -> (Verdict, bool) {
+    /// Judges a job, and counts that it asked; whether the gate holds for it. One that `is_through` stands above every rung.
+    fn judge(&mut self, ask: Ask, is_through: bool, now: Instant) -> (Verdict, bool) {
         let Some(standing) = &self.standing else { return (Verdict::Admitted(None), false) };
         let age_ms = self.looked.map_or(0.0, |looked| now.duration_since(looked).as_secs_f64() * 1e3);
         self.asked += 1;
-        let (verdict, is_gated) = standing.judge(ask, &self.since, age_ms, self.asked);
+        let rung = if is_through { RUNGS } else { ask.rung };
+        let (verdict, is_gated) = standing.judge(Ask { rung, ..ask }, &self.since, age_ms, self.asked);
         if is_gated {
             self.counts.asked[ask.rung] += 1.0;
         }
@@ -100,6 +101,8 @@ pub struct Admission {
     /// How it is set up.
     pub options: config::Admission,
     queues: RwLock<HashMap<Name, Arc<Mutex<Queue>>>>,
+    /// When jobs last came for a queue that found no place among these.
+    crowded: Mutex<Option<Instant>>,
     /// The node's own limits.
     pub(crate) node: Mutex<Node>,
     /// Predictions that will be compared with what came of them.
@@ -177,6 +180,7 @@ impl Admission {
         Self {
             options,
             queues: RwLock::default(),
+            crowded: Mutex::default(),
             node: Mutex::new(Node {
                 gate: Gate::OPEN,
                 limit: None,
@@ -249,6 +253,7 @@ impl Admission {
             let passed = match &queue {
                 Some(queue) => self.pass_queue(queue, here, &mut admitted),
                 None => {
+                    *self.crowded.lock() = Some(now);
                     admitted.etas.extend(here.map(|_| None));
                     Ok(())
                 }
@@ -296,7 +301,7 @@ impl Admission {
         places: impl Iterator<Item = Place<'a>>,
         admitted: &mut Admitted,
     ) -> Result<(), Shed> {
-        let state = &mut *queue.lock();
+        let (state, mut is_through) = (&mut *queue.lock(), false);
         for place in places {
             state.used = Some(place.now);
             let job = place.job;
@@ -311,7 +316,7 @@ impl Admission {
                 ask.share = lanes.share(job, ask.priority, scale);
             }
             state.counts.offered += f64::from(u8::from(delay_ms <= 0.0));
-            let (verdict, is_gated) = state.judge(ask, place.now);
+            let (verdict, is_gated) = state.judge(ask, is_through, place.now);
             let shed = |retry_ms, detail: &str| {
                 let detail = format!("jobs[{}]: queue {} {detail}", place.at, place.job.queue);
                 Err(Shed { reason: "admission.deadlines", retry_ms, detail })
@@ -333,6 +338,8 @@ impl Admission {
             let ungated = f64::from(u8::from(!is_gated));
             state.counts.ungated[ask.priority] += ungated;
             admitted.count(queue, ask.priority, ungated);
+            // A call is all or nothing. Without this the gate would refuse batches for ever, beside idle workers.
+            is_through |= guess.is_some_and(|(guess, _)| guess.is_at_once());
             if let Some((guess, interval)) = guess.filter(|_| self.samples.lock().wants()) {
                 admitted.samples.push((place.at, place.job.queue.clone(), guess, interval));
             }
@@ -373,7 +380,7 @@ impl Admission {
         for (place, queue, guess, interval) in admitted.samples {
             let Some(job) = answer.jobs.get(place).filter(|job| !job.duplicate) else { continue };
             if let Ok(job) = job.id.parse() {
-                self.samples.lock().push(Sample { job, queue, guess, interval, at: Instant::now() });
+                self.samples.lock().begin(Sample { job, queue, guess, interval, at: Instant::now() });
             }
         }
     }
@@ -411,8 +418,11 @@ impl Admission {
         self.used.store(false, Ordering::Relaxed);
     }
 
-    /// A worker serves the queue: it is looked after before the first job comes.
+    /// A worker serves the queue: it is looked after before the first job comes, unless queues with jobs need the room.
     pub fn serve(&self, name: &Name, now: Instant) {
+        if self.crowded.lock().is_some_and(|at| now.saturating_duration_since(at) < 2 * FORGOTTEN_AFTER) {
+            return;
+        }
         if let Some(queue) = self.queue(name, now) {
             queue.lock().used = Some(now);
         }

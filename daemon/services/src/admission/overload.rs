@@ -51,6 +51,8 @@ pub(crate) struct Overload {
     demand: Demand,
     /// Jobs that a tick may let in; none: any number.
     budget: Option<f64>,
+    /// What follows from that.
+    gate: Option<Gate>,
     /// The limits that were met since all was let in.
     met: [bool; 3],
     calm: u32,
@@ -83,8 +85,11 @@ impl Overload {
                 (self.budget, self.met, self.calm) = (None, [false; 3], 0);
             }
         }
-        let gate = self.budget.map_or(Gate::OPEN, |budget| self.demand.gate(|_| budget));
-        (gate, limit.filter(|_| most > 1.0))
+        // A tick in which nobody asked tells of no rung. Those who were refused are waiting, as they were told to.
+        if most <= 1.0 || total > 0.0 {
+            self.gate = self.budget.map(|budget| self.demand.gate(|_| budget));
+        }
+        (self.gate.unwrap_or(Gate::OPEN), limit.filter(|_| most > 1.0))
     }
 }
 
@@ -164,6 +169,21 @@ mod tests {
             assert_eq!(overload.tick(&full, &asked, admitted).0, gate, "the cut takes a tick to show");
         }
         assert!(shut > 0.9);
+    }
+
+    #[test]
+    fn a_limit_that_stays_met_also_refuses_batches_with_pauses_between_them() {
+        let (mut overload, mut gate, mut let_in) = (Overload::default(), Gate::OPEN, 0);
+        let full = [CALM[0], (Limit::Memory, 1.2), CALM[2]];
+        for tick in 0..100 {
+            let mut asked = [0.0; RUNGS];
+            asked[70] = if tick % 4 == 0 { 1_000.0 } else { 0.0 };
+            let admitted = if gate.lets_in(70, tick / 4) { asked[70] } else { 0.0 };
+            let_in += u32::from(admitted > 0.0);
+            (gate, _) = overload.tick(&full, &asked, admitted);
+        }
+        assert!(let_in <= 2, "{let_in}");
+        assert!(overload.tick(&CALM, &[0.0; RUNGS], 0.0).0.is_open());
     }
 
     /// A node that is over the limit of its queue for two ticks, and what it lets in then.

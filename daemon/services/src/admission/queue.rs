@@ -36,6 +36,8 @@ const BACKLOG_SHARE: f64 = 0.1;
 const TURNS_SHARE_MAX: f64 = 0.25;
 /// The backlog is not made smaller than for this share of what is done, or workers would run dry.
 const BACKLOG_LEFT_MIN: f64 = 0.25;
+/// A backlog that takes so many times as long as the deadlines is of other jobs than those that the gate holds for.
+const FOREIGN_BACKLOG: f64 = 2.0;
 /// Ticks without need of the gate after which it is open.
 const CALM_TICKS: u32 = 2;
 
@@ -359,6 +361,10 @@ impl Control {
         let room = |priority: usize| {
             let above: f64 = self.arrivals.iter().skip(priority + 1).sum();
             let waits: f64 = load.open.iter().skip(priority).sum();
+            if waits > done * self.tight_ms * FOREIGN_BACKLOG {
+                // The gate would be shut for as long as it lasts. Each job's estimate decides alone.
+                return f64::INFINITY;
+            }
             let aim = (done - above).max(done * BACKLOG_LEFT_MIN) * self.tight_ms * BACKLOG_SHARE;
             let aim = aim.min(done * ms);
             let ungated: f64 = self.ungated.iter().skip(priority).sum();

@@ -10,6 +10,8 @@ use super::estimate::Guess;
 
 /// Predictions that are followed at a time.
 const SAMPLES_MAX: usize = 1_024;
+/// A wait that is long.
+const LONG_MS: f64 = 60_000.0;
 /// Jobs looked up in one tick.
 pub(crate) const LOOKS_MAX: usize = 128;
 /// Predictions that a tick adds, about.
@@ -56,6 +58,13 @@ impl Samples {
     pub(crate) fn wants(&mut self) -> bool {
         self.offered += 1;
         self.followed.len() < SAMPLES_MAX && self.offered.is_multiple_of(self.stride.max(1))
+    }
+
+    /// Begins to follow a job. Those behind a deep backlog keep their places for hours, so they do not get them all.
+    pub(crate) fn begin(&mut self, sample: Sample) {
+        if sample.interval.p5_ms <= LONG_MS || self.followed.len() < SAMPLES_MAX / 2 {
+            self.push(sample);
+        }
     }
 
     /// Follows a job.
@@ -140,6 +149,16 @@ mod tests {
         (0..5_000).for_each(|_| samples.push(sample(now)));
         assert!(!samples.wants());
         assert_eq!(samples.due(later(now, 1_000)).len(), LOOKS_MAX);
+    }
+
+    #[test]
+    fn jobs_behind_a_deep_backlog_leave_room_for_others() {
+        let (mut samples, now) = (Samples::default(), Instant::now());
+        let interval = Interval { p5_ms: 3_600_000.0, ..sample(now).interval };
+        (0..5_000).for_each(|_| samples.begin(Sample { interval, ..sample(now) }));
+        assert!(samples.wants());
+        samples.begin(sample(now));
+        assert_eq!(samples.due(later(now, 1_000)).len(), 1);
     }
 
     #[test]

@@ -24,8 +24,13 @@ fn name(text: &str) -> Name {
     Name::parse("name", text).unwrap()
 }
 
-/// A queue of ten busy workers, whose jobs take 100 ms, and behind them 10,000 jobs of project `a`.
+/// A queue of ten busy workers, whose jobs take 100 ms, and behind them 10,000 jobs of project `a`. The gate is shut.
 fn flooded() -> Admission {
+    asked_in_vain(10.0, 10_000, [10.0; RUNGS])
+}
+
+/// The same with so many busy workers and waiting jobs, after so many asked in each tick and some in vain.
+fn asked_in_vain(leased: f64, waiting: u64, asked: [f64; RUNGS]) -> Admission {
     let admission = Admission::new(config::Admission::default());
     let now = Instant::now();
     admission.is_now(1_000_000, now);
@@ -33,7 +38,7 @@ fn flooded() -> Admission {
     let queue = &mut *queue.lock();
     let mut look = Look {
         elapsed_ms: 250.0,
-        leased: 10.0,
+        leased,
         slots: 10.0,
         starts_per_ms_max: f64::INFINITY,
         tokens: f64::INFINITY,
@@ -41,12 +46,11 @@ fn flooded() -> Admission {
         served: (25.0, 2_500.0, 250_000.0),
         ..Look::default()
     };
-    look.open[4] = 10_000.0;
-    // Somebody asked in vain, and the gate is shut.
-    let counts = Counts { missed_ms: 2_000.0, asked: [10.0; RUNGS], ..Counts::default() };
+    look.open[4] = waiting as f64;
+    let counts = Counts { missed_ms: 2_000.0, asked, ..Counts::default() };
     (0..20).for_each(|_| queue.standing = Some(queue.control.tick(&look, &counts)));
     let mut open = [0; PRIORITIES];
-    open[4] = 10_000;
+    open[4] = waiting;
     let lane = LaneLoad { number: 0, project: "a".into(), key: None, requirements: BTreeMap::new(), open };
     let mut served = Served::default();
     served.add(&Arc::new(Profile::default()));
@@ -60,6 +64,41 @@ fn job(project: &str, ttl_ms: u64) -> NewJob {
     let mut job = NewJob::new(name("q"), name(project), Payload { json: true, bytes: "1".into() });
     job.deadline = Some(When::In(ttl_ms));
     job
+}
+
+fn is_open(admission: &Admission) -> bool {
+    admission.known(&name("q")).unwrap().lock().standing.as_ref().unwrap().gate.is_open()
+}
+
+#[test]
+fn a_backlog_that_outlasts_all_deadlines_shuts_no_gate_for_others() {
+    let mut asked = [0.0; RUNGS];
+    asked[rung(4, "b", 1_000_000)] = 1.0;
+    assert!(!is_open(&asked_in_vain(10.0, 300, asked)), "it is of such jobs, and the gate can make it short");
+    let admission = asked_in_vain(10.0, 10_000, asked);
+    assert!(admission.admit(&[job("a", 2_000)]).is_err(), "10,000 jobs of its own are before it");
+    assert!(admission.admit(&vec![job("b", 2_000); 40]).is_ok());
+}
+
+#[test]
+fn a_batch_that_meets_a_free_worker_passes_the_gate_if_it_is_in_time() {
+    let admission = asked_in_vain(5.0, 0, [10.0; RUNGS]);
+    assert!(!is_open(&admission));
+    assert!(admission.admit(&vec![job("a", 2_000); 1_000]).is_err());
+    assert!(admission.admit(&vec![job("a", 2_000); 40]).is_ok());
+    assert!(admission.admit(&[job("a", 2_000)]).is_err(), "no worker is free any more");
+}
+
+#[test]
+fn queues_that_only_have_workers_make_room_for_one_with_jobs() {
+    let (admission, now) = (Admission::new(config::Admission::default()), Instant::now());
+    let serve = |at| (0..QUEUES_MAX).for_each(|number| admission.serve(&name(&format!("idle-{number}")), at));
+    let is_looked_after = || admission.admit(&[job("p", 1_000)]).is_ok() && admission.known(&name("q")).is_some();
+    serve(now);
+    assert!(!is_looked_after());
+    serve(now + FORGOTTEN_AFTER);
+    admission.watched(now + FORGOTTEN_AFTER);
+    assert!(is_looked_after());
 }
 
 #[test]
