@@ -1,19 +1,22 @@
 //! Backups: all that one cluster holds is there in another, or nothing is.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bravo_api::backup::Scan;
 use bravo_cluster::Repeat;
+use bravo_cluster::protocol::RenewChunks;
 use bravo_model::restore::{Restore, Step};
 use bravo_model::{Command, Envelope};
 use bytes::Bytes;
+use futures_util::FutureExt;
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt, Empty};
 use hyper_util::rt::TokioExecutor;
 use serde_json::{Value, json};
 
-use crate::harness::{Answer, bytes_at, call_at, empty_cluster, own_node, until_ready};
+use crate::harness::{Answer, bytes_at, call_at, empty_cluster, own_config, own_node, own_services, until_ready};
 use crate::metrics::last_backup_ms;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -262,6 +265,41 @@ async fn a_backup_goes_on_past_an_artifact_that_cannot_be_read_and_names_it() {
         assert!(get(new, &whole("build/kept")).await.text == text(300_000));
         assert_eq!(get(new, &whole("build/lost")).await.code(), "no_leader");
     }
+}
+
+/// A node with one artifact, whose chunk is renewed by this handler: a backup asks for that when it has read the rows.
+async fn renewing_with<F>(renew: impl Fn(SocketAddr) -> F + Send + Sync + 'static) -> (SocketAddr, PathBuf)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let config = own_config();
+    let (node, services) = own_services(&config).await;
+    call_at(node, Method::PUT, "/api/v1/artifacts/shop/one", &[], text(200_000)).await.ok();
+    services.cluster.answer(&services.cluster, move |_, _, RenewChunks { hashes }| {
+        renew(node).map(move |()| Ok(vec![true; hashes.len()]))
+    });
+    let chunk = blake3::hash(text(200_000).as_bytes()).to_hex();
+    (node, config.node.data_dir.join("blobs").join(&chunk[..2]).join(chunk.as_str()))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_is_not_whole_if_it_lacks_a_chunk_of_an_artifact_that_was_deleted_meanwhile() {
+    let delete = async |node| drop(call_at(node, Method::DELETE, "/api/v1/artifacts/shop/one", &[], "").await);
+    let (node, chunk) = renewing_with(delete).await;
+    std::fs::remove_file(chunk).unwrap();
+    let (backup, ended) = take_what_comes(node, "?incomplete=true").await;
+    let mut scan = Scan::default();
+    scan.feed(&backup);
+    assert_eq!((ended, scan.is_whole(), last_backup_ms(node).await), (false, false, 0));
+    take(node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_caller_hears_of_a_backup_while_its_chunks_are_renewed() {
+    let (node, _) = renewing_with(async |_| tokio::time::sleep(Duration::from_secs(25)).await).await;
+    let client = hyper_util::client::legacy::Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
+    let mut body = client.get(format!("http://{node}/api/v1/backup").parse().unwrap()).await.unwrap().into_body();
+    while tokio::time::timeout(Duration::from_secs(20), body.frame()).await.expect("it is silent").is_some() {}
 }
 
 /// What a node of the first release, commit f5e4d7a, answered to `GET /api/v1/backup`.

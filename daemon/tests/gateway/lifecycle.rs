@@ -1,6 +1,7 @@
 //! Lifecycle rules over REST: versions go to the cold tier, to the archive and away, and are read from there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -169,6 +170,10 @@ struct Bucket {
     gets: AtomicUsize,
     /// Whether they must be restored from their storage class before they can be read.
     is_frozen: AtomicBool,
+    /// Whether it takes nothing.
+    is_closed: AtomicBool,
+    /// What it did not take.
+    refused: Mutex<BTreeSet<String>>,
 }
 
 /// As much of S3 as the cold tier asks for. Nobody's signature is checked; that there is one is.
@@ -184,6 +189,11 @@ async fn serve(State(bucket): State<Arc<Bucket>>, request: Request<Body>) -> Res
     assert!(parts.headers["authorization"].to_str().unwrap().starts_with("AWS4-HMAC-SHA256 Credential=id/"));
     let query = parts.uri.query().unwrap_or_default();
     match parts.method {
+        Method::PUT if bucket.is_closed.load(Ordering::Relaxed) => {
+            let _ = body.collect().await;
+            bucket.refused.lock().insert(path);
+            answer(403, "<Error><Code>AccessDenied</Code></Error>".into())
+        }
         Method::PUT => {
             let class = parts.headers.get("x-amz-storage-class").map(|value| value.to_str().unwrap().to_owned());
             let bytes = body.collect().await.unwrap().to_bytes();
@@ -222,17 +232,16 @@ async fn serve(State(bucket): State<Arc<Bucket>>, request: Request<Body>) -> Res
     }
 }
 
-#[tokio::test]
-async fn a_bucket_may_be_the_cold_tier() {
-    let bucket = Arc::new(Bucket::default());
-    let objects = &bucket.objects;
+/// A node whose cold tier is this bucket, and where its data are.
+async fn node_with(bucket: &Arc<Bucket>, partitions: u32) -> (SocketAddr, PathBuf) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let router = Router::new().fallback(serve).with_state(bucket.clone());
     tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
     let secret = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(secret.path(), "secret\n").unwrap();
-    let (address, data) = own_node(|config| {
+    own_node(|config| {
+        config.cluster.partitions = partitions;
         config.artifacts.move_interval_ms = 100;
         config.artifacts.sweep_interval_ms = 200;
         config.artifacts.orphan_age_ms = 1_000;
@@ -243,7 +252,37 @@ async fn a_bucket_may_be_the_cold_tier() {
         config.cold.secret_access_key_file = Some(secret.path().to_owned());
         config.cold.archive_class = Some("GLACIER_IR".into());
     })
-    .await;
+    .await
+}
+
+#[tokio::test]
+async fn a_tier_that_takes_nothing_is_offered_one_version_in_a_round_and_all_when_it_takes_them() {
+    let bucket = Arc::new(Bucket { is_closed: true.into(), ..Bucket::default() });
+    let (node, _) = node_with(&bucket, 1).await;
+    for number in 0..30 {
+        call_at(node, Method::PUT, &format!("/api/v1/artifacts/s/{number}"), &[], vec![number; 100_000]).await.ok();
+    }
+    call_at(node, Method::PUT, "/api/v1/lifecycle/s", &[], r#"{"rules":[{"cold_after_ms":1}]}"#).await.ok();
+    let until = async |is_so: &dyn Fn() -> bool| {
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while !is_so() {
+            assert!(Instant::now() < deadline);
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    until(&|| !bucket.refused.lock().is_empty()).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    // Which one is first may change while they become due.
+    assert!(bucket.refused.lock().len() < 15);
+    bucket.is_closed.store(false, Ordering::Relaxed);
+    until(&|| bucket.objects.lock().len() == 30).await;
+}
+
+#[tokio::test]
+async fn a_bucket_may_be_the_cold_tier() {
+    let bucket = Arc::new(Bucket::default());
+    let objects = &bucket.objects;
+    let (address, data) = node_with(&bucket, 8).await;
     let at = async |method: Method, path: &str, body: Vec<u8>| {
         bytes_at(address, method, &format!("/api/v1/{path}"), &[("accept-encoding", "identity")], body).await
     };

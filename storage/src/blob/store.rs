@@ -205,7 +205,7 @@ impl BlobStore {
     /// Refuses so many bytes if they would not leave the reserve free.
     pub fn has_room(&self, bytes: u64) -> Result<(), BlobError> {
         let space = Space::of(&self.dir).map_err(BlobError::io("look at", &self.dir))?;
-        if space.free < space.reserve(self.reserve, 4).saturating_add(bytes) { Err(BlobError::Full) } else { Ok(()) }
+        if space.has_room(bytes, self.reserve) { Ok(()) } else { Err(BlobError::Full) }
     }
 
     /// An fsync that failed is never tried again.
@@ -239,6 +239,11 @@ impl Space {
     pub fn of(folder: &Path) -> io::Result<Self> {
         let disk = rustix::io::retry_on_intr(|| rustix::fs::statvfs(folder))?;
         Ok(Self { free: disk.f_bavail * disk.f_frsize, all: disk.f_blocks * disk.f_frsize })
+    }
+
+    /// Whether so many bytes of chunks leave the reserve free, or a quarter of a small disk.
+    pub fn has_room(self, bytes: u64, reserve: u64) -> bool {
+        self.free >= self.reserve(reserve, 4).saturating_add(bytes)
     }
 
     /// So many bytes, of a small disk at most this part of it.

@@ -21,8 +21,8 @@ section! {
         heal_interval_ms: u64 = 10_000, int(100, 86_400_000);
         /// Milliseconds between two rounds in which a leader moves versions as the lifecycle rules say.
         move_interval_ms: u64 = 10_000, int(100, 86_400_000);
-        /// Bytes of the disk that are left to the log and the state: an upload that would need them is refused. Of a
-        /// small disk a quarter is left.
+        /// Bytes of the disk that are left to the log and the state: an upload that would need them is refused, and
+        /// a move to the cold tier's folder waits. Of a small disk a quarter is left.
         disk_reserve_bytes: u64 = 512 * MIB, int(0, 16_384 * GIB);
         /// Bytes in memory of the cache of chunks that were read here and belong elsewhere: to other nodes, or to
         /// the cold tier.

@@ -28,7 +28,7 @@ impl Places {
         let (folder, reserve) = (data.blobs(), config.artifacts.disk_reserve_bytes);
         let store = tokio::task::spawn_blocking(move || BlobStore::open(&folder, reserve)).await??;
         let cache = ChunkCache::open(&data.cache().join("chunks"), chunk_cache(config)).await?;
-        Ok(Self { store: Arc::new(store), cache, tier: Tier::open(&config.cold, data.path())? })
+        Ok(Self { store: Arc::new(store), cache, tier: Tier::open(&config.cold, data.path())?.leaving(reserve) })
     }
 }
 

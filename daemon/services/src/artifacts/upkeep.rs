@@ -2,6 +2,7 @@
 //! them, and removes those that no version is made of.
 
 use std::collections::HashSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -68,11 +69,17 @@ async fn heal(artifacts: Arc<Artifacts>) {
     }
 }
 
+/// All first bytes of hashes, from one on. A scrub begins anywhere, since a node may be restarted before it is through.
+pub(super) fn round_from(first: u8) -> [Range<u16>; 2] {
+    [first.into()..256, 0..first.into()]
+}
+
 /// Reads every chunk now and then, and replaces those that are not what their name says.
 async fn scrub(artifacts: Arc<Artifacts>) {
+    let begin = rand::random();
     loop {
         tokio::time::sleep(artifacts.pace.scrub_every).await;
-        for first in 0..=u8::MAX {
+        for first in round_from(begin).into_iter().flatten().filter_map(|first| u8::try_from(first).ok()) {
             for hash in on_disk(&artifacts.store, move |blobs| blobs.names(first)).await.unwrap_or_default() {
                 tokio::time::sleep(artifacts.pace.scrub_pause).await;
                 let read = on_disk(&artifacts.store, move |blobs| blobs.get(&hash).map(|_| ())).await;
@@ -142,4 +149,18 @@ async fn remove(artifacts: &Arc<Artifacts>, mut orphans: Vec<Hash>) -> u64 {
         Ok(removed)
     });
     removed.await.unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_has_each_first_byte_once_wherever_it_begins() {
+        for first in [0, 1, 200, 255] {
+            let mut round: Vec<u16> = round_from(first).into_iter().flatten().collect();
+            round.rotate_right(first.into());
+            assert!(round.into_iter().eq(0..256), "{first}");
+        }
+    }
 }

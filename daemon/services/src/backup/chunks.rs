@@ -4,6 +4,7 @@
 use std::fs::File;
 use std::io::{BufReader, Write};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -76,7 +77,7 @@ impl List {
 
     /// Sends what can be had now; answers the rest.
     async fn send_once(self, artifacts: &Arc<Artifacts>, to: &mut Sink<'_>) -> Result<Self, Refusal> {
-        self.renew(artifacts).await?;
+        self.renew_aloud(artifacts, to).await?;
         let (mut renewed, mut left) = (Instant::now(), Self::new(&self.dir)?);
         let mut pages = Pages::new(&self.file);
         while let Some(page) = pages.next().await? {
@@ -97,12 +98,9 @@ impl List {
                     }
                     Err(_) => {}
                 }
-                if to.is_silent_for(HEARD_EVERY) {
-                    // Rows that are none: every build reads them.
-                    to.put(Part::Rows(META_GROUP, pack(&[])?)).await?;
-                }
+                be_heard(to).await?;
                 if renewed.elapsed() > artifacts.pace.renew_every() {
-                    self.renew(artifacts).await?;
+                    self.renew_aloud(artifacts, to).await?;
                     renewed = Instant::now();
                 }
             }
@@ -120,6 +118,17 @@ impl List {
         self.file.metadata().is_ok_and(|of| of.len() == 0)
     }
 
+    /// Renews them while the caller waits, which takes long for many.
+    async fn renew_aloud(&self, artifacts: &Arc<Artifacts>, to: &mut Sink<'_>) -> Result<(), Refusal> {
+        let mut renewing = pin!(self.renew(artifacts));
+        loop {
+            match tokio::time::timeout(HEARD_EVERY, &mut renewing).await {
+                Ok(renewed) => return renewed,
+                Err(_) => be_heard(to).await?,
+            }
+        }
+    }
+
     /// Says that all chunks are in use: a version that is deleted now, or moved, is in this backup all the same.
     pub(super) async fn renew(&self, artifacts: &Arc<Artifacts>) -> Result<(), Refusal> {
         let mut pages = Pages::new(&self.file);
@@ -133,6 +142,14 @@ impl List {
         }
         Ok(())
     }
+}
+
+async fn be_heard(to: &mut Sink<'_>) -> Result<(), Refusal> {
+    if to.is_silent_for(HEARD_EVERY) {
+        // Rows that are none: every build reads them.
+        to.put(Part::Rows(META_GROUP, pack(&[])?)).await?;
+    }
+    Ok(())
 }
 
 /// The list, page by page.

@@ -10,7 +10,7 @@ use bravo_model::{Read, view};
 use super::format::Chunk;
 
 /// Chunks that could not be read.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Missing {
     /// On the nodes' disks, by [`id`].
     hot: HashSet<[u8; 32]>,
@@ -29,6 +29,17 @@ impl Missing {
 
     pub(super) fn is_empty(&self) -> bool {
         self.hot.is_empty() && self.cold.is_empty()
+    }
+
+    /// Those on the nodes' disks of which no version of a partition is made there.
+    pub(super) fn not_in(self, rows: &impl Read) -> Self {
+        let mut hot = self.hot;
+        view::each_version(rows, &mut |version| {
+            if version.stay.class == Class::Hot {
+                version.of.manifest.parts().for_each(|part| _ = hot.remove(&id(&part)));
+            }
+        });
+        Self { hot, cold: HashSet::new() }
     }
 
     /// The versions of a partition that lack any.

@@ -21,6 +21,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::chunks::List;
 use super::format::{Encoder, Head, Part, rows_of};
+use super::missing::Missing;
 use super::rows::each_part;
 use super::{Backups, Reader, blocking, failed, unnamed};
 
@@ -150,20 +151,31 @@ async fn send(backups: &Backups, stage: Stage, list: List, out: &Out) -> Result<
     };
     // A slow caller takes hours over the rows, and the artifacts in them may be deleted meanwhile.
     while !is_sent {
+        let renewing = async {
+            list.renew(artifacts).await?;
+            tokio::time::sleep(artifacts.pace.renew_every()).await;
+            Ok::<_, Refusal>(())
+        };
         tokio::select! {
             sent = &mut going => is_sent = sent.map(|()| true)?,
-            () = tokio::time::sleep(artifacts.pace.renew_every()) => list.renew(artifacts).await?,
+            renewed = renewing => renewed?,
         }
     }
     let mut to = Sink { out, encoder, last: Instant::now() };
     let missing = Arc::new(list.send(artifacts, &mut to).await?);
-    let mut told = MissingArtifacts::default();
+    let (mut told, mut untold) = (MissingArtifacts::default(), Missing::clone(&missing));
     for group in cluster.job_groups().filter(|_| !missing.is_empty()) {
         let (frozen, missing) = (group.replica.state.write().freeze(), missing.clone());
-        for version in blocking(move || Ok(missing.versions(&frozen))).await? {
+        let versions;
+        (versions, untold) = blocking(move || Ok((missing.versions(&frozen), untold.not_in(&frozen)))).await?;
+        for version in versions {
             told.note(version.clone());
             to.put(Part::Missing(version)).await?;
         }
+    }
+    if !untold.is_empty() {
+        // The backup has that version, and could not say that it is not whole.
+        return Err(failed(&"an artifact that could not be read was deleted or moved meanwhile; take it again"));
     }
     to.put(Part::End).await?;
     Ok(told)

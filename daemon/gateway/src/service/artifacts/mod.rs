@@ -36,6 +36,8 @@ use crate::call::{Call, hash};
 const STREAMS_MAX: usize = 32;
 /// Artifacts that are packed or unpacked at a time: each has a thread and a window.
 const CODERS_MAX: usize = 8;
+/// Of these, so many are left to those that cannot go out as they are.
+const CODERS_TO_UNPACK: usize = 2;
 /// How long one waits for its turn.
 const TURN_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -60,6 +62,7 @@ impl Turns {
     /// and one that must be unpacked waits.
     pub(crate) async fn coder(&self, turn_of: Turn) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
         match turn_of {
+            Turn::Pack(_) if self.coders.available_permits() <= CODERS_TO_UNPACK => Ok(None),
             Turn::Pack(_) => Ok(self.coders.clone().try_acquire_owned().ok()),
             Turn::Unpack(_) => turn(&self.coders).await.map(Some),
         }
@@ -236,4 +239,18 @@ async fn propose(
     let fresh = Instant::now() + Duration::from_millis(app.limits.request_timeout_ms);
     let deadline = if call.timeout_given { call.deadline } else { fresh };
     app.cluster.propose(group, &call.envelope(idempotency, command), Repeat::Safe, deadline).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn those_that_may_go_out_as_they_are_leave_coders_to_those_that_may_not() {
+        let (turns, mut held) = (Turns::default(), Vec::new());
+        while let Some(place) = turns.coder(Turn::Pack(Coding::Gzip)).await.unwrap() {
+            held.push(place);
+        }
+        assert!(!held.is_empty() && turns.coder(Turn::Unpack(Coding::Gzip)).await.unwrap().is_some());
+    }
 }

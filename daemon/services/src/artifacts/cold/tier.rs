@@ -8,6 +8,7 @@ use anyhow::Context;
 use bravo_cluster::protocol::ColdName;
 use bravo_common::config::Cold;
 use bravo_model::lifecycle::Class;
+use bravo_storage::blob::Space;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
@@ -37,6 +38,8 @@ pub struct Tier {
     /// The node's own folder; none: a bucket.
     folder: Option<(LocalFileSystem, PathBuf)>,
     archive_class: Option<String>,
+    /// Bytes of the folder's disk that are left free.
+    reserve: u64,
 }
 
 impl Tier {
@@ -47,6 +50,7 @@ impl Tier {
                 store: shared("cold", config, bucket)?,
                 folder: None,
                 archive_class: config.archive_class.clone(),
+                reserve: 0,
             });
         }
         let dir = config.dir.clone().unwrap_or_else(|| data_dir.join("cold"));
@@ -57,7 +61,12 @@ impl Tier {
             .with_fsync(true)
             .with_automatic_cleanup(true);
         let root = dir.canonicalize()?;
-        Ok(Self { store: Arc::new(folder.clone()), folder: Some((folder, root)), archive_class: None })
+        Ok(Self { store: Arc::new(folder.clone()), folder: Some((folder, root)), archive_class: None, reserve: 0 })
+    }
+
+    /// The same, leaving as much of its folder's disk free as uploads do: the log may be on it.
+    pub(crate) fn leaving(self, reserve: u64) -> Self {
+        Self { reserve, ..self }
     }
 
     /// Whether what one node puts is there for all.
@@ -67,6 +76,7 @@ impl Tier {
 
     /// Writes a chunk in its form; durable when this returns.
     pub async fn put(&self, name: &ColdName, form: Bytes) -> Result<(), String> {
+        self.has_room(form.len() as u64).await?;
         let path = path_of(name);
         let mut options = PutOptions::default();
         if let (Class::Archive, Some(class)) = (name.stay.class, &self.archive_class) {
@@ -77,6 +87,13 @@ impl Tier {
         let (file, root) = (folder.path_to_filesystem(&path).map_err(told)?, root.clone());
         let synced = tokio::task::spawn_blocking(move || sync_folders(&file, &root)).await;
         synced.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
+
+    async fn has_room(&self, bytes: u64) -> Result<(), String> {
+        let Some(root) = self.folder.as_ref().map(|(_, root)| root.clone()) else { return Ok(()) };
+        let space = tokio::task::spawn_blocking(move || Space::of(&root)).await.map_err(|error| error.to_string())?;
+        let has_room = space.map_err(|error| format!("the cold tier: {error}"))?.has_room(bytes, self.reserve);
+        if has_room { Ok(()) } else { Err("the cold tier: its disk is full but for the reserve".to_owned()) }
     }
 
     /// A chunk in its form, which is still to be checked; none if it is not there.
@@ -154,6 +171,16 @@ mod tests {
         assert!(tier.has(&name()).await);
         std::fs::write(dir.path().join("cold").join(path_of(&name()).to_string()), "").unwrap();
         assert!(!tier.has(&name()).await);
+    }
+
+    #[tokio::test]
+    async fn a_folder_leaves_the_reserve_of_its_disk_free() {
+        let dir = tempfile::tempdir().unwrap();
+        let (tier, free) = (Tier::open(&Cold::default(), dir.path()).unwrap(), Space::of(dir.path()).unwrap());
+        // A reserve is a quarter of the disk at most.
+        let nearly_all = free.free.saturating_sub(free.all / 8);
+        assert!(tier.has_room(nearly_all).await.is_ok());
+        assert!(tier.leaving(u64::MAX).has_room(nearly_all).await.is_err());
     }
 
     /// The test runs itself again, in a process whose syncs all fail.

@@ -7,16 +7,18 @@ use std::time::{Instant, SystemTime};
 use bravo_cluster::Repeat;
 use bravo_cluster::protocol::{ColdName, queries};
 use bravo_common::ids::{GroupId, partition_group};
+use bravo_common::last::Last;
 use bravo_common::telemetry::events::{Chunks, ColdMoved};
 use bravo_model::artifact::Part;
 use bravo_model::lifecycle::{Class, Move, Stays, VersionId};
 use bravo_model::{Command, Envelope, view};
 use bravo_storage::blob::{self, Effort};
 use bytes::Bytes;
-use futures_util::StreamExt;
+use futures_util::{StreamExt, stream};
 
 use super::{ASK_PATIENCE, Frozen, copies, frozen};
 use crate::artifacts::Artifacts;
+use crate::artifacts::upkeep::{PAGE as LISTED, PAGE_PAUSE};
 
 /// Versions that are looked up at a time.
 const PAGE: usize = 16;
@@ -39,7 +41,7 @@ pub(crate) fn start(artifacts: &Arc<Artifacts>) {
 async fn moves(artifacts: Arc<Artifacts>) {
     loop {
         tokio::time::sleep(artifacts.pace.move_every).await;
-        for group in artifacts.cluster.job_groups() {
+        'groups: for group in artifacts.cluster.job_groups() {
             let mut after: Option<VersionId> = None;
             while group.replica.is_leader() {
                 let page = view::moves(&*group.replica.state.read(), after.as_ref(), PAGE);
@@ -47,8 +49,11 @@ async fn moves(artifacts: Arc<Artifacts>) {
                 after = Some(last.id);
                 for one in page {
                     let (id, to) = (one.id, one.to);
-                    if let Err(detail) = move_one(&artifacts, group.replica.partition, one).await {
-                        tracing::warn!(?id, ?to, detail, "a version could not be moved yet");
+                    let Err(unmoved) = move_one(&artifacts, group.replica.partition, one).await else { continue };
+                    let (Unmoved::Refused(detail) | Unmoved::Other(detail)) = &unmoved;
+                    tracing::warn!(?id, ?to, detail, "a version could not be moved yet");
+                    if matches!(unmoved, Unmoved::Refused(_)) {
+                        continue 'groups;
                     }
                 }
             }
@@ -56,19 +61,26 @@ async fn moves(artifacts: Arc<Artifacts>) {
     }
 }
 
-async fn move_one(artifacts: &Arc<Artifacts>, partition: u16, of: Move) -> Result<(), String> {
+/// Why a version was not moved.
+enum Unmoved {
+    /// The tier took no chunk. The next versions would be read and packed in vain.
+    Refused(String),
+    Other(String),
+}
+
+async fn move_one(artifacts: &Arc<Artifacts>, partition: u16, of: Move) -> Result<(), Unmoved> {
     let Move { id, from, to, manifest } = of;
     let effort = if to.class == Class::Archive { Effort::Thorough } else { Effort::Quick };
     for (index, part) in manifest.parts().enumerate() {
         let name = ColdName { partition, id, stay: from, index: u32::try_from(index).unwrap_or(u32::MAX) };
-        let bytes = read(artifacts, name, part).await?;
+        let bytes = read(artifacts, name, part).await.map_err(Unmoved::Other)?;
         let form = tokio::task::spawn_blocking(move || blob::encode(&bytes, effort)).await;
-        let form = form.map_err(|error| error.to_string())?;
-        artifacts.put_cold(ColdName { stay: to, ..name }, form).await?;
+        let form = form.map_err(|error| Unmoved::Other(error.to_string()))?;
+        artifacts.put_cold(ColdName { stay: to, ..name }, form).await.map_err(Unmoved::Refused)?;
     }
     let (envelope, deadline) = (Envelope::plain(Command::MoveVersion { id, to }), Instant::now() + ASK_PATIENCE);
     let moved = artifacts.cluster.propose(partition_group(partition), &envelope, Repeat::Safe, deadline).await;
-    moved.map_err(|refusal| refusal.detail)?;
+    moved.map_err(|refusal| Unmoved::Other(refusal.detail))?;
     ColdMoved { to: to.class, bytes: manifest.size }.emit();
     Ok(())
 }
@@ -125,12 +137,17 @@ async fn orphans(artifacts: &Artifacts, group: GroupId, class: Class) -> Result<
     };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |now| now.as_secs());
     let before = now.saturating_sub(artifacts.pace.orphan_age.as_secs());
-    let (mut found, mut listed) = (Vec::new(), artifacts.tier.list(class, partition));
-    while let Some(one) = listed.next().await {
+    let (mut found, mut listed) = (Vec::new(), artifacts.tier.list(class, partition).zip(stream::iter(1_usize..)));
+    // A version's objects are listed together, and each look decodes its whole manifest.
+    let stays = Last::default();
+    while let Some((one, count)) = listed.next().await {
+        if count.is_multiple_of(LISTED) {
+            tokio::time::sleep(PAGE_PAUSE).await;
+        }
         let (name, written) = one?;
         let old = u64::try_from(written).is_ok_and(|written| written <= before);
         let needed = |stays: Stays| stays.need(name.stay);
-        if old && !view::stays(&*here.replica.state.read(), &name.id).is_some_and(needed) {
+        if old && !stays.or_find(name.id, || view::stays(&*here.replica.state.read(), &name.id)).is_some_and(needed) {
             found.push(name);
         }
         if found.len() >= ORPHANS_MAX {
