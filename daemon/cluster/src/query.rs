@@ -19,8 +19,6 @@ use crate::protocol::{
 };
 use crate::raft::replica::Replica;
 
-/// Tasks that are read before their size is looked at.
-const TASKS_AT_ONCE: usize = 100;
 /// Bytes after which an answer ends and another one goes on.
 const ANSWER_BYTES: usize = 4 << 20;
 /// Bytes of a page that callers are given as it is, each row with all that stands beside its texts.
@@ -201,22 +199,16 @@ fn workflow(rows: &impl Read, seq: u64, from: u32) -> Option<WorkflowRead> {
     let workflow = view::workflow(rows, seq)?;
     let rows = &view::opened(rows, seq);
     let input = view::workflow_input(rows, seq).unwrap_or_default();
-    let (mut tasks, mut bytes, mut place) = (Vec::new(), 0, from);
-    let mut next = None;
-    loop {
-        let part = view::tasks(rows, &workflow, place, TASKS_AT_ONCE);
-        let Some(last) = part.last().map(|task| task.place) else { break };
-        let of =
-            |task: &view::TaskView| task.result.as_ref().map_or(0, bytes::Bytes::len) + task.spec.input.len() + 256;
-        bytes += part.iter().map(of).sum::<usize>();
-        tasks.extend(part);
-        place = last.saturating_add(1);
-        if last >= workflow.tasks.saturating_sub(1) {
-            break;
-        }
-        if bytes > ANSWER_BYTES {
+    let (mut tasks, mut bytes, mut next) = (Vec::new(), 0, None);
+    // Behind the last of them stands `on_failure`.
+    for place in from..=workflow.tasks {
+        if bytes > ANSWER_BYTES && place < workflow.tasks {
             next = Some(place);
             break;
+        }
+        for task in view::tasks(rows, &workflow, place, 1) {
+            bytes += task.result.as_ref().map_or(0, bytes::Bytes::len) + task.spec.input.len() + 256;
+            tasks.push(task);
         }
     }
     Some(WorkflowRead { workflow, input, tasks, next, metadata: view::workflow_metadata(rows, seq) })

@@ -136,7 +136,10 @@ impl Cluster {
         // A single object may be slightly old. A list that lacks what the caller has just made would look wrong.
         let is_one = matches!(query, AnyQuery::Job(_) | AnyQuery::Workflow(_) | AnyQuery::Task(_));
         let may_lag = is_one || self.now(group).saturating_sub(self.written.last(group)) > JUST_WRITTEN_MS;
-        let is_there = |seen: &AnswerAsOf| !matches!(seen.0, AnyAnswer::Job(None) | AnyAnswer::Workflow(None));
+        let is_there = |seen: &AnswerAsOf| {
+            use AnyAnswer::{Items, Job, Task, Workflow};
+            !matches!(seen.0, Job(None) | Workflow(None) | Task(None) | Items(None))
+        };
         if self.silent_ms(group) > SILENT_MS_MAX
             // Writes that went through this node to other leaders may not have reached its own replica yet.
             && let Some(seen) = self.query_here(group, &query, max_ms).await.filter(is_there)

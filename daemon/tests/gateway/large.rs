@@ -29,11 +29,12 @@ async fn the_schema_of_a_question_checks_what_an_answer_names() {
 #[tokio::test]
 async fn the_schema_of_a_template_checks_what_an_input_names_and_fills_no_default_into_a_name() {
     let book = json!({"type": "object", "required": ["text"], "properties": {"pages": {"default": 1}}});
-    let parameters = json!({"type": "object", "properties": {"book": book, "copies": {"default": 2}}});
+    let parameters =
+        json!({"type": "object", "properties": {"book": book, "shelf": {"items": book}, "copies": {"default": 2}}});
     let tasks = json!([{"id": "print", "queue": "large-inputs", "input": "{{ input }}"}]);
     put("/api/v1/templates/large-inputs", json!({"parameters": parameters, "tasks": tasks}).to_string()).await.ok();
     let start = async |book: &Value| {
-        let body = json!({"template": "large-inputs", "project_id": "runs", "input": {"book": book}});
+        let body = json!({"template": "large-inputs", "project_id": "runs", "input": {"book": book, "shelf": [book]}});
         post("/api/v1/workflows", body.to_string()).await
     };
     let refused = start(&kept("arguments/no-book", &json!({"title": "tea"})).await).await;
@@ -44,5 +45,5 @@ async fn the_schema_of_a_template_checks_what_an_input_names_and_fills_no_defaul
     let name = kept("arguments/book", &json!({"text": "x".repeat(1_100_000)})).await;
     let id = start(&name).await.ok()["id"].take();
     let workflow = get(&format!("/api/v1/workflows/{}", id.as_str().unwrap())).await.ok();
-    assert_eq!(workflow["input"], json!({"book": name, "copies": 2}));
+    assert_eq!(workflow["input"], json!({"book": name, "shelf": [name], "copies": 2}));
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::harness::{call_at, get, nodes, post};
+use crate::harness::{call_at, cluster_with, get, nodes, post};
 
 #[tokio::test]
 async fn what_is_too_large_is_refused() {
@@ -19,6 +19,15 @@ async fn what_is_too_large_is_refused() {
     let long = "x".repeat(40_000);
     let refused = call_at(nodes()[0], Method::GET, "/api/v1/jobs", &[("x-long", &long)], "").await;
     assert_eq!((refused.status.as_u16(), refused.code().as_str()), (431, "headers_too_large"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_that_nodes_could_not_send_each_other_is_refused() {
+    let (nodes, _) = cluster_with(|config| config.limits.request_body_bytes_max = 128 << 20).await;
+    let ack = json!({"id": "j0-1", "lease_token": 1, "result": "x".repeat(1_000_000)});
+    let acks = json!({"acks": vec![ack; 70]}).to_string();
+    let refused = call_at(nodes[0], Method::POST, "/api/v1/jobs/ack", &[], acks).await;
+    assert!(refused.text.contains("payload_too_large"), "{}", refused.text);
 }
 
 #[tokio::test]

@@ -82,6 +82,17 @@ async fn who_was_told_of_a_write_finds_it_in_the_lists_of_the_same_node() {
 }
 
 #[tokio::test]
+async fn the_tasks_of_a_workflow_that_has_just_started_are_found_at_every_node() {
+    let start = r#"{"name": "new", "tasks": [{"id": "each", "queue": "just-started", "foreach": [1]}]}"#;
+    for n in 0..60 {
+        let id = post("/api/v1/workflows", start).await.ok()["id"].take();
+        let what = if n % 2 == 0 { "/items" } else { "?consistency=stale" };
+        let path = format!("/api/v1/workflows/{}/tasks/each{what}", id.as_str().unwrap());
+        call_at(nodes()[n % 3], Method::GET, &path, &[], "").await.ok();
+    }
+}
+
+#[tokio::test]
 async fn a_stale_read_is_as_old_as_it_says_at_most() {
     let id = post("/api/v1/jobs", r#"{"queue": "stale-reads", "payload": 1}"#).await.ok()["jobs"][0]["id"].clone();
     let deadline = Instant::now() + Duration::from_secs(10);

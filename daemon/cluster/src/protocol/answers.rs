@@ -214,7 +214,7 @@ impl ScheduleRead {
     pub(crate) fn brief(mut self) -> Self {
         self.source = Bytes::new();
         match &mut self.target {
-            Target::Job(job) => job.payload.bytes = Bytes::new(),
+            Target::Job(job) => (job.payload.bytes, job.metadata) = (Bytes::new(), Bytes::new()),
             Target::Workflow(new) => (new.input, new.plan) = (Bytes::new(), Plan::default()),
         }
         self

@@ -18,7 +18,10 @@ use crate::query;
 use crate::raft::group::Group;
 use crate::raft::proposer::ProposeError;
 use crate::transport::TransportError;
+use crate::transport::frame::BODY_BYTES_MAX;
 
+/// An entry that no frame holds would never reach a follower, and nothing behind it. Others may be beside this command.
+const COMMAND_BYTES_MAX: usize = BODY_BYTES_MAX - (8 << 20);
 /// How long a node that was asked as the leader may still answer when it has handed the leadership over, at least.
 const MOVED_PATIENCE: Duration = Duration::from_secs(1);
 /// The same for a call that waits for something to happen, which it may never do there.
@@ -60,6 +63,10 @@ impl Cluster {
         let mut short = self.group(group).and_then(|here| envelope.encode_short(here.replica.rules()));
         let reply = loop {
             let (is_short, command) = (short.is_some(), short.take().unwrap_or_else(|| envelope.encode()));
+            if command.len() > COMMAND_BYTES_MAX && self.other_members().next().is_some() {
+                let detail = format!("one call may bring a partition {COMMAND_BYTES_MAX} bytes; send fewer items");
+                return Err(Refusal::new(Code::PayloadTooLarge, detail));
+            }
             match self.propose_encoded(Propose { group, command, is_new }, repeat, deadline).await {
                 // The leader has yet to apply the rules that this node goes by, and has proposed nothing.
                 Err(refusal) if is_short && refusal.code == Code::Conflict => {}

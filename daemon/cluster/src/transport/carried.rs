@@ -2,12 +2,13 @@
 //! not copy it into the message, and who reads it takes it from what came.
 
 use bravo_common::ids::NodeId;
+use bravo_model::{Code, Refusal};
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::TransportError;
-use super::frame::Body;
+use super::frame::{BODY_BYTES_MAX, Body};
 use crate::protocol::{CallKind, Request, Response};
 
 impl Request {
@@ -73,6 +74,18 @@ pub fn pack<T: Carries + Serialize>(mut message: T) -> Result<Body, TransportErr
     Ok(Body { message: super::pack(&message)?, carried })
 }
 
+/// Encodes an answer. One that no frame holds would break the stream for all calls on it, so only its own call fails.
+pub(super) fn pack_answer(answer: Response) -> Result<Body, TransportError> {
+    let body = pack(answer)?;
+    match body.message.len() + body.carried.len() {
+        ..=BODY_BYTES_MAX => Ok(body),
+        bytes => {
+            let detail = format!("the answer has {bytes} bytes, more than nodes send each other");
+            pack(Response::Refused(Refusal::new(Code::Internal, detail)))
+        }
+    }
+}
+
 /// Decodes a message, and gives it what came behind it.
 pub fn unpack<T: Carries + DeserializeOwned>(body: &Bytes) -> Result<T, TransportError> {
     if T::is_relayed_twice(body) {
@@ -108,6 +121,12 @@ mod tests {
         assert!(body.as_ptr_range().contains(&came.as_ptr()), "it is where it came in");
         assert!(matches!(sent(Response::Chunk(Some(form.clone()))).1, Response::Chunk(Some(came)) if came == form));
         assert!(matches!(sent(Response::Chunk(None)).1, Response::Chunk(None)));
+    }
+
+    #[test]
+    fn an_answer_that_no_frame_holds_becomes_an_error() {
+        let body = pack_answer(Response::Chunk(Some(vec![0; BODY_BYTES_MAX].into()))).unwrap();
+        assert!(matches!(unpack(&body.message).unwrap(), Response::Refused(_)) && body.carried.is_empty());
     }
 
     #[test]

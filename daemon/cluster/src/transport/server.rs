@@ -144,7 +144,7 @@ async fn serve_stream(
                         Ok(request) => service.request(peer, request).await,
                         Err(_) => Response::Unsupported,
                     };
-                    carried::pack(answer).ok()
+                    carried::pack_answer(answer).ok()
                 }
                 .boxed()
             };

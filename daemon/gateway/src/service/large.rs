@@ -74,6 +74,9 @@ pub(super) async fn whole(app: &Arc<App>, call: &Call, project: &Name, input: &[
 
 /// Takes defaults out of the names in an input again: with other members beside it, a name is none.
 pub(super) fn keep_names(filled: &mut Value, given: &Value) {
+    if let (Value::Array(filled), Value::Array(given)) = (&mut *filled, given) {
+        return filled.iter_mut().zip(given).for_each(|(filled, given)| keep_names(filled, given));
+    }
     let Value::Object(members) = given else { return };
     if members.len() == 1 && members.contains_key("$artifact") {
         return filled.clone_from(given);

@@ -175,10 +175,18 @@ impl Kept {
         due.collect()
     }
 
-    /// Forgets the streams of runs of which nobody is to hear any more.
-    pub(super) fn forget(&self, ids: &[StreamId]) {
+    /// Drops what a run told that is over for long and may be retried. Who watches it then is told that they missed it.
+    pub(super) fn empty(&self, id: StreamId, times: Times) {
         let inner = &mut *self.inner.lock();
-        ids.iter().for_each(|id| drop(inner.remove(*id)));
+        if let Some(stream) = inner.streams.get_mut(&id).filter(|stream| stream.leads_since == times.leads_since) {
+            inner.bytes -= stream.bytes();
+            *stream = Stream { silent: stream.silent, ..Stream::new(times, inner.forgotten, stream.turn) };
+        }
+    }
+
+    /// Forgets the stream of a run of which nobody is to hear any more.
+    pub(super) fn forget(&self, id: StreamId) {
+        self.inner.lock().remove(id);
     }
 }
 
@@ -350,7 +358,7 @@ mod tests {
         assert_eq!(all(&kept, (1, 2), NEW), ["missed"]);
         let later = Times { now: 21_000, began: Some(20_500), ..NEW };
         assert!(all(&kept, (1, 5), later).is_empty(), "nothing of a run that began since is lost");
-        kept.forget(&kept.sweep(|_| false));
+        kept.sweep(|_| false).into_iter().for_each(|id| kept.forget(id));
         assert_eq!(kept.inner.lock().bytes, 0);
     }
 
@@ -379,12 +387,26 @@ mod tests {
         let kept = Kept::new(1 << 20);
         kept.add((1, 1), NEW, [1; 16], 7, vec![says("s", "1"), says("s", "2")]);
         let first = kept.after((1, 1), NEW, 0).0[0].0;
-        kept.forget(&[(1, 1)]);
+        kept.forget((1, 1));
         let late = Times { now: 400_000, expired_at: Some(330_000), ..NEW };
         assert_eq!(all(&kept, (1, 1), late), ["missed"]);
         let resumed = kept.after((1, 1), late, first).0;
         assert_eq!(texts(&resumed), ["missed"]);
         assert!(kept.after((1, 1), late, resumed[0].0).0.is_empty());
         assert!(all(&kept, (1, 2), Times { began: None, ..late }).is_empty(), "it never ran");
+    }
+
+    #[test]
+    fn what_a_run_told_long_before_its_retry_is_missed() {
+        let kept = Kept::new(1 << 20);
+        kept.add((1, 1), NEW, [1; 16], 7, vec![says("s", "1")]);
+        let last = kept.after((1, 1), NEW, 0).0[0].0;
+        kept.empty((1, 1), Times { now: 340_000, expired_at: Some(330_000), ..NEW });
+        assert_eq!(kept.inner.lock().bytes, STREAM_BYTES);
+        let retried = Times { now: 400_000, ..NEW };
+        kept.add((1, 1), retried, [2; 16], 8, vec![says("s", "2")]);
+        for after in [0, last] {
+            assert_eq!(texts(&kept.after((1, 1), retried, after).0), ["missed", "s 2"]);
+        }
     }
 }

@@ -197,19 +197,22 @@ impl Streams {
     async fn sweep(self: Arc<Self>) {
         loop {
             tokio::time::sleep(SWEEP_EVERY).await;
-            let is_done = |(group, seq): &StreamId| {
-                let Ok(here) = self.cluster.led_group(*group) else { return true };
-                let now = here.replica.clock.now();
-                let job = view::job(&*here.replica.state.read(), *seq);
-                job.is_none_or(|job| expired_at(&job, now).is_some())
-            };
             let groups = self.cluster.job_groups().map(|here| here.replica.group);
             let led: HashSet<_> = groups.filter(|group| self.cluster.led_group(*group).is_ok()).collect();
             for ids in self.kept.sweep(|group| led.contains(&group)).chunks(1_000) {
-                self.kept.forget(&ids.iter().copied().filter(is_done).collect::<Vec<_>>());
+                ids.iter().for_each(|id| self.expire(*id));
                 tokio::task::yield_now().await;
             }
             self.lines.lock().retain(|_, line| line.strong_count() > 0);
+        }
+    }
+
+    fn expire(&self, id @ (group, seq): StreamId) {
+        let here = self.cluster.led_group(group).ok();
+        match here.and_then(|here| job(here, seq).map(|job| (job.state, times(here, &job))).ok()) {
+            Some((_, Times { expired_at: None, .. })) => {}
+            Some((JobState::Dead | JobState::Cancelled, times)) => self.kept.empty(id, times),
+            _ => self.kept.forget(id),
         }
     }
 }

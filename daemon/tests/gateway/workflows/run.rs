@@ -124,19 +124,34 @@ async fn a_part_has_its_own_tasks_and_gives_their_results() {
 
 #[tokio::test]
 async fn results_beyond_what_an_answer_holds_are_read_one_by_one() {
-    let tasks: Vec<Value> = (0..17).map(|n| json!({"id": format!("t{n}"), "queue": "large-results"})).collect();
+    // More than a frame between two nodes may have.
+    let tasks: Vec<Value> = (0..70).map(|n| json!({"id": format!("t{n}"), "queue": "large-results"})).collect();
     let id = start(json!({"name": "large", "tasks": tasks})).await;
     let large = "x".repeat(1_000_000);
-    for _ in 0..17 {
+    for _ in 0..70 {
         work("large-results", json!(large)).await;
     }
     let whole = until_status(&id, "succeeded").await;
     let left_out: Vec<&Value> =
         whole["tasks"].as_array().unwrap().iter().filter(|task| task["result_left_out"] == true).collect();
-    assert_eq!((left_out.len(), &left_out[0]["result"]), (1, &Value::Null));
+    assert_eq!((left_out.len(), &left_out[0]["result"]), (54, &Value::Null));
+    for node in crate::harness::nodes() {
+        let path = format!("/api/v1/workflows/{id}");
+        let read = crate::harness::call_at(*node, http::Method::GET, &path, &[], "").await.ok();
+        assert_eq!(read["tasks"].as_array().unwrap().len(), 70);
+    }
     let path = format!("/api/v1/workflows/{id}/tasks/{}", left_out[0]["id"].as_str().unwrap());
     assert_eq!(get(&path).await.ok()["result"], json!(large));
     assert_eq!(get(&format!("/api/v1/workflows/{id}/tasks/none")).await.code(), "not_found");
+}
+
+#[tokio::test]
+async fn what_follows_a_failure_is_shown_behind_a_hundred_tasks() {
+    let mut tasks: Vec<Value> = (1..100).map(|n| json!({"id": format!("t{n}"), "timer_ms": 3_600_000})).collect();
+    tasks.push(json!({"id": "late", "approval": true, "timeout_ms": 1_000}));
+    let id = start(json!({"name": "hundred", "tasks": tasks, "on_failure": {"id": "tell", "queue": "hundred"}})).await;
+    work("hundred", json!(1)).await;
+    assert_eq!(until_status(&id, "failed").await["tasks"][100]["id"], "tell");
 }
 
 #[tokio::test]
