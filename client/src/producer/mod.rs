@@ -127,7 +127,7 @@ impl Producer {
     }
 
     /// Enqueues any number of jobs, in batches; returns when all are durable. After an error some
-    /// of them may be.
+    /// of them may be. If any has an order key, each batch waits for the one before it.
     pub async fn enqueue_many(&self, mut jobs: Vec<NewJob>) -> Result<Vec<Enqueued>, Error> {
         self.client.fit_jobs(&mut jobs, None).await?;
         let fits = |jobs: &[NewJob]| bytes_of(jobs) <= self.options.batch_bytes;
@@ -136,12 +136,18 @@ impl Producer {
         }
         let mut enqueued = Vec::with_capacity(jobs.len());
         let mut pending = Vec::new();
+        let is_ordered = jobs.iter().any(|job| job.0.order_key.is_some());
         let (mut chunk, mut bytes) = (Vec::new(), 0);
         for job in jobs {
             let size = job.0.encoded_len();
             if chunk.len() == self.options.batch_jobs || (bytes + size > self.options.batch_bytes && !chunk.is_empty())
             {
-                pending.push(self.submit(std::mem::take(&mut chunk)).await?);
+                let batch = self.submit(std::mem::take(&mut chunk)).await?;
+                if is_ordered {
+                    enqueued.extend(batch.await?)
+                } else {
+                    pending.push(batch)
+                }
                 bytes = 0;
             }
             bytes += size;
@@ -157,7 +163,8 @@ impl Producer {
     }
 
     /// Hands over the jobs of at most one batch, which stay together; waits for room only, and until payloads above 1 MiB are
-    /// stored. What becomes of them is told by [`Pending`].
+    /// stored. What becomes of them is told by [`Pending`]. Later jobs may overtake a batch that is sent again, so await it
+    /// where their order matters.
     pub async fn submit(&self, jobs: Vec<NewJob>) -> Result<Pending, Error> {
         self.hand_over(jobs, false).await
     }

@@ -1,11 +1,11 @@
 //! The producer's task: makes batches, sends them, sends them again.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bravo_api::proto::enqueue_result::Outcome;
-use bravo_api::{Refusal, proto};
+use bravo_api::{Code, Refusal, proto};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
@@ -36,7 +36,7 @@ pub(super) struct Pump {
     /// What the keys of its batches begin with.
     name: Arc<str>,
     waiting: VecDeque<Batch>,
-    sent: HashMap<u64, Batch>,
+    sent: BTreeMap<u64, Batch>,
     next_id: u64,
     relays: Relays,
     way: Way,
@@ -70,7 +70,7 @@ impl Pump {
             held_over: None,
             name: crate::random_id().simple().to_string().into(),
             waiting: VecDeque::new(),
-            sent: HashMap::new(),
+            sent: BTreeMap::new(),
             next_id: 1,
             relays: Relays::default(),
             way: Way::Closed { until: Instant::now() },
@@ -215,8 +215,14 @@ impl Pump {
             let stuck = of_the_node
                 && (slow || batches.iter().any(|batch| batch.failures > 0 && batch.failures % FAILURES_MAX == 0));
             self.waiting.extend(batches);
-            if stuck {
-                self.lost(error);
+            match &mut self.way {
+                // Batches that are lost with a stream may have been carried out, so they could not be split if they are shed.
+                Way::Open(session) if stuck && error.code() == Some(Code::Shed) && !self.sent.is_empty() => {
+                    self.nodes.leave(&session.url);
+                    session.moves = Some(now);
+                }
+                _ if stuck => self.lost(error),
+                _ => {}
             }
         }
     }
@@ -232,7 +238,7 @@ impl Pump {
         let now = Instant::now();
         let pause = if session.proven { Duration::ZERO } else { self.backoff.pause() };
         self.way = Way::Closed { until: now + pause };
-        for (_, mut batch) in self.sent.drain() {
+        for (_, mut batch) in std::mem::take(&mut self.sent) {
             batch.unknown = true;
             batch.due = now;
             self.waiting.push_back(batch);
@@ -264,7 +270,7 @@ impl Pump {
         let unreachable = matches!(&self.last_error, Some(Error::Unreachable(_))) && !matches!(self.way, Way::Open(_));
         let patience = self.options.patience;
         let late = Error::TimedOut("the batch was not answered before its deadline".into());
-        let expired: Vec<(u64, Batch)> = self.sent.extract_if(|_, batch| batch.end <= now).collect();
+        let expired: Vec<(u64, Batch)> = self.sent.extract_if(.., |_, batch| batch.end <= now).collect();
         let mut is_silent = false;
         for (id, mut batch) in expired {
             batch.unknown = true;

@@ -333,6 +333,39 @@ async fn many_jobs_of_one_caller_stay_in_order() {
 }
 
 #[tokio::test]
+async fn jobs_with_an_order_key_do_not_overtake_a_batch_that_is_sent_again() {
+    let mut node = Node::start().await;
+    let producer = client(&[&node]).producer();
+    let jobs = (0..2_500).map(|number| job(number).order_key("k")).collect();
+    let task = tokio::spawn(async move { producer.enqueue_many(jobs).await });
+    let mut stream = node.enqueue_stream().await;
+    let first = stream.batch().await;
+    stream.refuse(&first, "rate_limited");
+    for number in [0, 1_000, 2_000] {
+        let batch = stream.batch().await;
+        assert_eq!(batch.jobs[0].payload.as_ref().unwrap().data, number.to_string());
+        stream.accept(&batch);
+    }
+    assert_eq!(within(task).await.unwrap().unwrap().len(), 2_500);
+}
+
+#[tokio::test]
+async fn a_batch_that_is_shed_again_and_again_does_not_cost_another_one_its_answer() {
+    let mut node = Node::start().await;
+    let producer = client(&[&node]).producer_builder().in_flight(2).build();
+    let other = producer.submit(vec![job(0)]).await.unwrap();
+    let mut stream = node.enqueue_stream().await;
+    let unanswered = stream.batch().await;
+    let _busy = producer.submit(vec![job(1)]).await.unwrap();
+    for _ in 0..3 {
+        let busy = stream.batch().await;
+        stream.refuse(&busy, "shed");
+    }
+    stream.accept(&unanswered);
+    assert_eq!(within(other).await.unwrap().len(), 1);
+}
+
+#[tokio::test]
 async fn the_deadline_ends_the_wait() {
     let mut node = Node::start().await;
     let producer = client(&[&node]).producer_builder().deadline(Duration::from_millis(300)).build();

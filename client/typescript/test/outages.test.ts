@@ -1,10 +1,14 @@
 /** Workers and runs while the cluster is away, or a proxy answers in its place. */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
 import { App, sleep } from "../src/index.js";
+import { Heartbeat } from "../src/worker/heartbeat.js";
 import { working } from "./cluster.js";
 import { serve, type Served } from "./server.js";
 
@@ -64,6 +68,38 @@ for (const [grace, state] of [
         assert.equal(served.engine.row(id).state, state);
     });
 }
+
+test("a worker with a backlog and a long lease ends with its grace while the cluster is away", async (context) => {
+    const served = await serve(context, { clock: false });
+    const [app, stop] = [new App({ servers: served.url }), new AbortController()];
+    let asked = 0;
+    served.refuse = (path) => {
+        if (!path.endsWith("/lease") || (asked += 1) === 1) return undefined;
+        stop.abort();
+        return { code: "no_leader" };
+    };
+    const { id } = await app.task("task", () => 1).start();
+    await app.work({ signal: stop.signal, lease: "1h", grace: "0s" });
+    assert.equal(served.engine.row(id).state, "succeeded");
+});
+
+test("after an extend that gets no answer, the next one comes before the lease ends", async (context) => {
+    const [leaseMs, asked] = [10_000, [] as number[]];
+    const silent = createServer(() => asked.push(performance.now())).listen(0, "127.0.0.1");
+    await once(silent, "listening");
+    const servers = [`http://127.0.0.1:${(silent.address() as AddressInfo).port}`];
+    const heartbeat = await Heartbeat.start({ access: { servers }, leaseMs }, () => undefined);
+    context.after(async () => {
+        await heartbeat.stop();
+        silent.closeAllConnections();
+        silent.close();
+    });
+    heartbeat.add({ id: "j0-1", lease_token: 1, timeoutMs: undefined });
+    while (asked.length < 2) await pause(5);
+    const [first = 0, second = Infinity] = asked;
+    // A quarter of the lease was over before the first.
+    assert.ok(second - first < 0.7 * leaseMs);
+});
 
 test("a worker keeps a pause that is longer than its lease, and serves other queues meanwhile", async (context) => {
     const call = "POST queues/limited/lease";

@@ -59,19 +59,30 @@ class Heartbeat:
     async def _beat(self) -> None:
         client, clock = self._client(), asyncio.get_running_loop().time
         next_s = clock() + self._every_s
+        heard_s: dict[Job, float] = {}
         while not self._ended.is_set():
             try:
                 await asyncio.wait_for(self._ended.wait(), next_s - clock())
             except asyncio.TimeoutError:
                 # After a beat that a silent node held up, the next node is asked at once.
-                next_s = clock() + self._every_s
+                now_s = clock()
+                next_s = now_s + self._every_s
                 with self._lock:
                     jobs = list(self._jobs.values())
+                # When each was last extended, or first seen here.
+                heard_s = {job: heard_s.get(job, now_s) for job in jobs}
                 for start in range(0, len(jobs), _ITEMS_MAX):
-                    await self._extend(client, jobs[start : start + _ITEMS_MAX])
+                    some = jobs[start : start + _ITEMS_MAX]
+                    asked_s, extended = clock(), await self._extend(client, some)
+                    for job in some:
+                        if job in extended:
+                            heard_s[job] = asked_s
+                        elif heard_s[job] + self._lease_s <= clock():
+                            self._worker.call_soon_threadsafe(job.stop, LOST)
         await client.close()
 
-    async def _extend(self, client: Cluster, jobs: list[Job]) -> None:
+    async def _extend(self, client: Cluster, jobs: list[Job]) -> set[Job]:
+        """Answers those that were extended."""
         leases = [{"id": job.id, "lease_token": job.token, "lease_ms": int(self._lease_s * 1000)} for job in jobs]
         try:
             answer = await client.call(
@@ -80,11 +91,13 @@ class Heartbeat:
             for job, result in zip(jobs, answer["results"], strict=True):
                 if (why := _why(result)) is not None:
                     self._worker.call_soon_threadsafe(job.stop, why)
+            return {job for job, result in zip(jobs, answer["results"], strict=True) if result["ok"]}
         except BravoError as error:
             log.warning("%d leases are not extended: %s", len(jobs), error)
         except Exception:
             # The next beat is needed all the same.
             log.exception("%d leases are not extended", len(jobs))
+        return set()
 
 
 def _why(result: dict[str, Any]) -> str | None:

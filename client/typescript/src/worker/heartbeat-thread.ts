@@ -42,8 +42,10 @@ parentPort?.on("message", (order: Order) => {
     leases.set(name(id, lease_token), { ...order.add, until: now + timeoutMs, expires: now + leaseMs });
 });
 
-for (;;) {
-    await sleep(BEAT_MS);
+for (let last = performance.now(); ; ) {
+    // After a beat that a silent node held up, the next node is asked at once.
+    await sleep(Math.max(0, last + BEAT_MS - performance.now()));
+    last = performance.now();
     const now = Date.now();
     const held = [...leases.values()].filter((lease) => lease.until > now);
     for (let first = 0; first < held.length; first += LEASES_MAX) await extend(held.slice(first, first + LEASES_MAX));
@@ -55,8 +57,8 @@ async function extend(held: Lease[]): Promise<void> {
     let results: Extended[] = [];
     try {
         ({ results } = await api.post<{ results: Extended[] }>("/api/v1/jobs/extend", body, {
-            answerMs: leaseMs / 2,
-            patienceMs: leaseMs / 2,
+            answerMs: leaseMs / 3,
+            patienceMs: leaseMs / 3,
         }));
     } catch {
         // The next beat asks again. A lease that was not extended in time is lost.

@@ -30,7 +30,7 @@ export class Leases {
         readonly labels?: Record<string, string>,
     ) {}
 
-    /** Asks for as many jobs as there are places, or waits for one if there is none. A stop ends the wait. */
+    /** Asks for as many jobs as there are places, or waits for one if there is none. A stop ends the call. */
     async ask(queue: string, places: number, acks: readonly Ack[], stop: AbortSignal): Promise<LeaseAnswer> {
         const { leaseMs, concurrency, labels } = this;
         const waitMs = places === 0 ? WAIT_MS : 0;
@@ -39,9 +39,8 @@ export class Leases {
         const body = `${head},"acks":[${acks.map(({ json }) => json).join()}]}`;
         const path = `/api/v1/queues/${encodeURIComponent(queue)}/lease`;
         const options = { idempotencyKey: this.api.key(), patienceMs: leaseMs / 2 };
-        if (places > 0) return await this.api.post<LeaseAnswer>(path, body, options);
         try {
-            return await this.api.post<LeaseAnswer>(path, body, { ...options, waitMs, signal: stop });
+            return await this.api.post<LeaseAnswer>(path, body, { ...options, ...(places === 0 && { waitMs }), signal: stop });
         } catch (error) {
             if (!stop.aborted) throw error;
             // The server may have given a job just then. The same call again tells, so that it can be given back.

@@ -54,6 +54,7 @@ class Worker {
     #woken = false;
     readonly #failed = new AbortController();
     readonly #stop: AbortSignal;
+    readonly #graceOver = new AbortController();
 
     constructor(
         readonly cluster: HttpCluster,
@@ -75,6 +76,7 @@ class Worker {
         if (!this.#stop.aborted) await once(this.#stop, "abort");
         const cancelGrace = after(graceMs, () => {
             this.#reports.endGrace();
+            this.#graceOver.abort();
             for (const running of this.#running.values()) {
                 running.interrupt("the worker stops", { nack: { release: true } });
             }
@@ -124,7 +126,8 @@ class Worker {
         let pauseMs = 0;
         const began = performance.now();
         try {
-            const answer = await this.#leases.ask(queue.name, places, acks, this.#stop);
+            const stop = places === 0 ? this.#stop : this.#graceOver.signal;
+            const answer = await this.#leases.ask(queue.name, places, acks, stop);
             this.#reports.settle(acks, answer.results ?? []);
             jobs = answer.jobs;
             const isRefused = places === 0 && jobs.length === 0 && performance.now() - began < WAIT_MS / 2;
