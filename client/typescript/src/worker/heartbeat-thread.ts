@@ -42,7 +42,7 @@ parentPort?.on("message", (order: Order) => {
     leases.set(name(id, lease_token), { ...order.add, until: now + timeoutMs, expires: now + leaseMs });
 });
 
-for (let last = performance.now(); ; ) {
+for (let last = performance.now(); ;) {
     // After a beat that a silent node held up, the next node is asked at once.
     await sleep(Math.max(0, last + BEAT_MS - performance.now()));
     last = performance.now();

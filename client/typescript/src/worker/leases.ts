@@ -40,7 +40,11 @@ export class Leases {
         const path = `/api/v1/queues/${encodeURIComponent(queue)}/lease`;
         const options = { idempotencyKey: this.api.key(), patienceMs: leaseMs / 2 };
         try {
-            return await this.api.post<LeaseAnswer>(path, body, { ...options, ...(places === 0 && { waitMs }), signal: stop });
+            return await this.api.post<LeaseAnswer>(path, body, {
+                ...options,
+                ...(places === 0 && { waitMs }),
+                signal: stop,
+            });
         } catch (error) {
             if (!stop.aborted) throw error;
             // The server may have given a job just then. The same call again tells, so that it can be given back.
