@@ -256,7 +256,7 @@ async fn node_with(bucket: &Arc<Bucket>, partitions: u32) -> (SocketAddr, PathBu
 }
 
 #[tokio::test]
-async fn a_tier_that_takes_nothing_is_offered_one_version_in_a_round_and_all_when_it_takes_them() {
+async fn a_tier_that_takes_nothing_is_offered_few_versions_and_all_when_it_takes_them() {
     let bucket = Arc::new(Bucket { is_closed: true.into(), ..Bucket::default() });
     let (node, _) = node_with(&bucket, 1).await;
     for number in 0..30 {

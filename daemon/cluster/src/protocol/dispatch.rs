@@ -45,6 +45,13 @@ pub struct Delivery {
     pub journals: Later<Vec<(u64, JournalRead)>>,
 }
 
+impl Delivery {
+    /// Of all its jobs.
+    pub fn payload_bytes(&self) -> usize {
+        self.jobs.iter().map(|(_, payload)| payload.bytes.len()).sum()
+    }
+}
+
 /// Tells a node whose workers wait that the queue has jobs now; answers whether one still does.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct JobsReady {

@@ -123,6 +123,8 @@ pub struct Admitted {
     pub etas: Vec<Option<Eta>>,
     samples: Vec<(usize, Name, Guess, Interval)>,
     counted: Vec<Counted>,
+    /// The queues in which one of them starts at once, so that the gate lets the others pass.
+    through: Vec<Arc<Mutex<Queue>>>,
 }
 
 /// Jobs of one queue and priority that were counted as let in.
@@ -301,7 +303,9 @@ impl Admission {
         places: impl Iterator<Item = Place<'a>>,
         admitted: &mut Admitted,
     ) -> Result<(), Shed> {
-        let (state, mut is_through) = (&mut *queue.lock(), false);
+        let state = &mut *queue.lock();
+        let is_shut = state.standing.as_ref().is_some_and(|standing| !standing.gate.is_open());
+        let mut is_through = admitted.through.iter().any(|other| Arc::ptr_eq(other, queue));
         for place in places {
             state.used = Some(place.now);
             let job = place.job;
@@ -339,7 +343,10 @@ impl Admission {
             state.counts.ungated[ask.priority] += ungated;
             admitted.count(queue, ask.priority, ungated);
             // A call is all or nothing. Without this the gate would refuse batches for ever, beside idle workers.
-            is_through |= guess.is_some_and(|(guess, _)| guess.is_at_once());
+            if !is_through && is_shut && guess.is_some_and(|(guess, _)| guess.is_at_once()) {
+                is_through = true;
+                admitted.through.push(queue.clone());
+            }
             if let Some((guess, interval)) = guess.filter(|_| self.samples.lock().wants()) {
                 admitted.samples.push((place.at, place.job.queue.clone(), guess, interval));
             }

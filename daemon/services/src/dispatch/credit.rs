@@ -7,12 +7,11 @@
 //! ```
 //!
 //! One worker's credit may stand in line at several queues; it is taken only when a partition is
-//! asked, so that it is never promised twice, and never stuck where there is nothing. None is open while
-//! many bytes wait to be sent to the worker.
+//! asked, so that it is never promised twice, and never stuck where there is nothing. A remote worker's is shut
+//! while many bytes wait to be sent to it.
 
 use std::sync::Arc;
 
-use bravo_cluster::protocol::Delivery;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -33,12 +32,13 @@ struct State {
     closed: bool,
     /// It is for one answer.
     is_once: bool,
-    unsent_bytes: usize,
+    /// None: they are not counted, since nobody would say when they are sent.
+    unsent_bytes: Option<usize>,
 }
 
 impl State {
     fn open(&self) -> u32 {
-        if (self.is_once && self.asked > 0) || self.unsent_bytes >= UNSENT_BYTES_MAX { 0 } else { self.open }
+        if (self.is_once && self.asked > 0) || self.unsent_bytes >= Some(UNSENT_BYTES_MAX) { 0 } else { self.open }
     }
 }
 
@@ -53,6 +53,11 @@ impl Credit {
     /// Credit for one answer of up to `jobs` jobs: one partition is asked at a time, and the first that gives any closes it.
     pub fn once(jobs: u32) -> Arc<Self> {
         Arc::new(Self { state: Mutex::new(State { open: jobs, is_once: true, ..State::default() }), ..Self::default() })
+    }
+
+    /// No credit yet, of a worker that may be slow to read. Its owner says what it [`sends`](Self::sends).
+    pub fn remote() -> Arc<Self> {
+        Arc::new(Self { state: Mutex::new(State { unsent_bytes: Some(0), ..State::default() }), ..Self::default() })
     }
 
     /// The worker takes that many more.
@@ -90,15 +95,18 @@ impl Credit {
         self.changed.notified().await;
     }
 
-    /// These jobs wait to be sent.
-    pub(super) fn waits(&self, delivery: &Delivery) {
-        self.state.lock().unsent_bytes += bytes_of(delivery);
+    /// So many bytes of payloads wait to be sent.
+    pub(super) fn waits(&self, bytes: usize) {
+        if let Some(unsent) = &mut self.state.lock().unsent_bytes {
+            *unsent += bytes;
+        }
     }
 
     /// They are next to be sent.
-    pub fn sends(&self, delivery: &Delivery) {
-        let mut state = self.state.lock();
-        state.unsent_bytes = state.unsent_bytes.saturating_sub(bytes_of(delivery));
+    pub fn sends(&self, bytes: usize) {
+        if let Some(unsent) = &mut self.state.lock().unsent_bytes {
+            *unsent = unsent.saturating_sub(bytes);
+        }
     }
 
     /// Takes up to `max` for an ask.
@@ -134,10 +142,6 @@ impl Credit {
     }
 }
 
-fn bytes_of(delivery: &Delivery) -> usize {
-    delivery.jobs.iter().map(|(_, payload)| payload.bytes.len()).sum()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -150,6 +154,16 @@ mod tests {
         assert_eq!((credit.open(), credit.take(4)), (10, 4));
         credit.settle(4, 1);
         assert_eq!((credit.is_closed(), credit.take(4)), (true, 0));
+    }
+
+    #[test]
+    fn bytes_that_wait_shut_the_credit_of_a_remote_worker_and_not_that_of_the_nodes_own() {
+        let (remote, own) = (Credit::remote(), Credit::new(5));
+        remote.grant(5);
+        [&remote, &own].iter().for_each(|credit| credit.waits(UNSENT_BYTES_MAX));
+        assert_eq!((remote.open(), own.open()), (0, 5));
+        remote.sends(1);
+        assert_eq!(remote.open(), 5);
     }
 
     #[test]

@@ -402,7 +402,7 @@ impl QueueDispatch {
                 match (delivery, waiter.sink) {
                     (Some(delivery), Sink::Once(sender)) => gone = sender.send(delivery).err(),
                     (Some(delivery), Sink::Stream(sender, _)) => {
-                        credit.waits(&delivery);
+                        credit.waits(delivery.payload_bytes());
                         gone = sender.try_send(delivery).err().map(TrySendError::into_inner);
                     }
                     // It waits on, unless its time was over meanwhile.

@@ -170,9 +170,16 @@ impl State<'_> {
             // Whatever became of it when it was undone before.
             _ if at.item == TaskRef::UNDO => self.steps.push_back(Step::Begin(at)),
             TaskState::Running if task.due == Some(time) => self.task_timed(at),
+            _ if at.item > 0 && self.rules >= rules::LAGGING_PARTS && !self.has_its_turn(at) => {}
             TaskState::Waiting | TaskState::Ready if task.missing == 0 => self.steps.push_back(Step::Begin(at)),
             _ => {}
         }
+    }
+
+    /// Whether an item's list has let it go. A retry may have put it back, or made the list anew, since its timer was set.
+    fn has_its_turn(&self, item: TaskRef) -> bool {
+        let has = |tag| self.txn.contains(&table::of_task(tag, item));
+        has(tag::ITEM) && !has(tag::HELD)
     }
 
     fn task_timed(&mut self, at: TaskRef) {

@@ -31,9 +31,12 @@ impl State<'_> {
             return Err(Refusal::new(Code::Conflict, format!("it is a part of workflow {id}: retry that one")));
         }
         has_room(&workflow)?;
-        if self.still_runs(&workflow) || (self.has_reached_enough() && self.first_lagging().is_some()) {
-            let detail = "workers still hold jobs of it and were asked to stop";
-            return Err(Refusal::retry_after(Code::Conflict, detail, LOOK_AGAIN_MS));
+        let not_yet = |detail| Err(Refusal::retry_after(Code::Conflict, detail, LOOK_AGAIN_MS));
+        if self.still_runs(&workflow) {
+            return not_yet("workers still hold jobs of it and were asked to stop");
+        }
+        if self.has_reached_enough() && self.first_lagging().is_some() {
+            return not_yet("sub-workflows of its partition are still being stopped, paused or resumed");
         }
         let no_task = |task: &Name| Refusal::new(Code::InvalidArgument, format!("from: there is no task {task}"));
         let from = from.map(|task| self.task_named(seq, task.as_str()).ok_or_else(|| no_task(task))).transpose()?;

@@ -96,7 +96,7 @@ impl Session {
 
     pub(super) async fn deliver(&mut self, delivery: Delivery) -> Result<(), End> {
         let jobs = u32::try_from(delivery.jobs.len()).unwrap_or(u32::MAX);
-        self.credit.sends(&delivery);
+        self.credit.sends(delivery.payload_bytes());
         let leader = self.app.cluster.led_at(partition_group(delivery.partition));
         let mut leased = Undelivered::new(&self.app.dispatch);
         leased.add(delivery);

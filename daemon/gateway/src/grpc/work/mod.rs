@@ -130,7 +130,7 @@ impl Session {
             out,
             reserve: 0,
             exposed: 0,
-            credit: Credit::new(0),
+            credit: Credit::remote(),
             sender,
             deliveries,
             farewells: VecDeque::new(),

@@ -85,7 +85,8 @@ fn a_batch_that_meets_a_free_worker_passes_the_gate_if_it_is_in_time() {
     let admission = asked_in_vain(5.0, 0, [10.0; RUNGS]);
     assert!(!is_open(&admission));
     assert!(admission.admit(&vec![job("a", 2_000); 1_000]).is_err());
-    assert!(admission.admit(&vec![job("a", 2_000); 40]).is_ok());
+    let in_turns = (0..40).flat_map(|_| [job("a", 2_000), NewJob { queue: name("other"), ..job("a", 2_000) }]);
+    assert!(admission.admit(&in_turns.collect::<Vec<_>>()).is_ok());
     assert!(admission.admit(&[job("a", 2_000)]).is_err(), "no worker is free any more");
 }
 

@@ -1,8 +1,8 @@
 //! Moves what the state says is to be moved, and keeps the tier in order.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bravo_cluster::Repeat;
 use bravo_cluster::protocol::{ColdName, queries};
@@ -22,6 +22,8 @@ use crate::artifacts::upkeep::{PAGE as LISTED, PAGE_PAUSE};
 
 /// Versions that are looked up at a time.
 const PAGE: usize = 16;
+/// After each such page, once the tier has refused a chunk: most versions may be passed over then.
+const REFUSED_PAUSE: Duration = Duration::from_millis(20);
 /// Objects about which a leader is asked at a time.
 const ASKED: usize = 500;
 /// Orphans that are remembered from one search to the next.
@@ -41,20 +43,28 @@ pub(crate) fn start(artifacts: &Arc<Artifacts>) {
 async fn moves(artifacts: Arc<Artifacts>) {
     loop {
         tokio::time::sleep(artifacts.pace.move_every).await;
-        'groups: for group in artifacts.cluster.job_groups() {
+        for group in artifacts.cluster.job_groups() {
             let mut after: Option<VersionId> = None;
+            // When the tier last took no chunk of a class. Further ones would be read and packed in vain.
+            let mut refused: BTreeMap<Class, Instant> = BTreeMap::new();
             while group.replica.is_leader() {
                 let page = view::moves(&*group.replica.state.read(), after.as_ref(), PAGE);
                 let Some(last) = page.last() else { break };
                 after = Some(last.id);
                 for one in page {
                     let (id, to) = (one.id, one.to);
+                    if refused.get(&to.class).is_some_and(|at| at.elapsed() < artifacts.pace.move_every) {
+                        continue;
+                    }
                     let Err(unmoved) = move_one(&artifacts, group.replica.partition, one).await else { continue };
                     let (Unmoved::Refused(detail) | Unmoved::Other(detail)) = &unmoved;
                     tracing::warn!(?id, ?to, detail, "a version could not be moved yet");
                     if matches!(unmoved, Unmoved::Refused(_)) {
-                        continue 'groups;
+                        refused.insert(to.class, Instant::now());
                     }
+                }
+                if !refused.is_empty() {
+                    tokio::time::sleep(REFUSED_PAUSE).await;
                 }
             }
         }
@@ -63,7 +73,7 @@ async fn moves(artifacts: Arc<Artifacts>) {
 
 /// Why a version was not moved.
 enum Unmoved {
-    /// The tier took no chunk. The next versions would be read and packed in vain.
+    /// The tier did not take a chunk.
     Refused(String),
     Other(String),
 }

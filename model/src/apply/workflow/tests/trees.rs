@@ -132,6 +132,28 @@ fn a_retry_waits_for_parts_that_lag_and_one_that_it_does_not_reach_waits_for_its
     assert_eq!((world.work().len(), world.status(ROOT)), (2, Status::Succeeded));
 }
 
+#[test]
+fn the_timer_of_an_item_that_waited_for_its_part_begins_nothing_when_the_list_is_made_anew() {
+    let list = each(3, part("part", &["first"], vec![task("job", &[])]));
+    let mut world = World::with_tree(vec![task("first", &[]), list]);
+    let first = world.ids().remove(0).0;
+    world.done(&first, "1");
+    let held = world.ids();
+    world.inflate();
+    world.ask(Command::CancelWorkflow(ROOT));
+    world.get_in_step();
+    world.dead(&held[0].0);
+    world.ask(Command::RetryWorkflow(ROOT));
+    world.get_in_step();
+    world.ask(Command::CancelWorkflow(ROOT));
+    world.get_in_step();
+    world.ask(Command::RetryWorkflowFrom { seq: ROOT, task: name("first") });
+    world.tick(1_000);
+    world.get_in_step();
+    assert_eq!(world.workflows().len(), 4, "no part has begun");
+    assert_eq!((world.work().len(), world.status(ROOT)), (4, Status::Succeeded));
+}
+
 /// Tasks with ids that no others in the tree have.
 fn draw(dice: &mut TestRng, above: &str, depth: u32) -> Vec<NewTask> {
     let mut tasks: Vec<NewTask> = Vec::new();
