@@ -27,6 +27,7 @@ KEYS = 10
 SLOTS = 8
 TENANTS = 5_000
 QUEUES = 5_000
+PART_TASKS = 1_000
 SETTLE_S = 15
 REST_S = 45
 
@@ -134,20 +135,20 @@ def tree(cluster: Cluster, jobs: int) -> None:
     def each(items: int, task: Json) -> list[Json]:
         return [{"id": "each", "foreach": f"range({items})", "max_parallel": items, **task}]
 
-    def change(verb: str, state: str) -> None:
+    def change(verb: str, ready: int) -> None:
         post(cluster, f"workflows/{whole}/{verb}", {})
-        until_all(state)
+        until_ready(ready)
 
-    def until_all(state: str) -> None:
-        while count(cluster, state) < jobs:
+    def until_ready(ready: int) -> None:
+        while count(cluster, "ready") != ready:
             time.sleep(0.5)
 
     cluster.put_queue(NEIGHBOUR)
-    tasks = each(jobs // BATCH, {"workflow": {"tasks": each(BATCH, {"queue": QUEUE})}})
+    tasks = each(jobs // PART_TASKS, {"workflow": {"tasks": each(PART_TASKS, {"queue": QUEUE})}})
     whole = post(cluster, "workflows", {"name": "tree", "tasks": tasks})["id"]
-    observe(cluster, NEIGHBOUR, f"{jobs} tasks begin", partial(until_all, "ready"))
-    for verb, state in (("pause", "blocked"), ("resume", "ready"), ("cancel", "cancelled")):
-        observe(cluster, NEIGHBOUR, verb, partial(change, verb, state))
+    observe(cluster, NEIGHBOUR, f"{jobs} tasks begin", partial(until_ready, jobs))
+    for verb, ready in (("pause", 0), ("resume", jobs), ("cancel", 0)):
+        observe(cluster, NEIGHBOUR, verb, partial(change, verb, ready))
 
 
 CASES = {case.__name__: case for case in (key, slots, tenants, hosts, deadlines, journals, queues, delays, tree)}
